@@ -88,7 +88,7 @@ def slot_obstacle(slot: Slot) -> str:
 def workload_obstacle(vm: VmRow, index: int) -> str:
     """Return why the running workload cannot take a change of the disk at `index`, or ""."""
     if index == 0 and disk_bytes(vm.spec):
-        return f"Its {vm.spec.workload.name} workload is using the whole of that disk"
+        return f"Its {vm.spec.workload.parts[-1].name} workload is using the whole of that disk"
     return ""
 
 

@@ -30,6 +30,7 @@ from protocol.api.vms import Vm
 from protocol.error_codes import ErrorCode
 from protocol.errors import ClusterError
 from protocol.timestamps import Row, in_steady_time
+from protocol.workload import PASSIVE_WORKLOADS, parse_workload
 
 Data = dict[str, Any]
 
@@ -128,7 +129,7 @@ class Cluster:
             body["switch"] = switch
         settings = {"memory_in_use": memory_in_use} if memory_in_use else {}
         await self.api.post("/vms", {**body, **settings, **(more or {}), "seed": 7})
-        steps = -1 if workload in ("idle", "service") else 0
+        steps = -1 if parse_workload(workload).parts[-1].name in PASSIVE_WORKLOADS else 0
         return await self.wait_online(name, steps, within_s=within_s)
 
     async def wait_online(

@@ -9,6 +9,7 @@ from typing import NewType
 
 from protocol.processors import Processor
 from protocol.records import SETTING, STATE, Inline, Mandatory, Positional
+from protocol.revisions import added_in
 from protocol.vm_settings.adapters import Adapter
 from protocol.vm_settings.drives import DvdDrive, HardDrive
 
@@ -35,7 +36,9 @@ DEVICE_STATE_BYTES = 1 << 20
 """The end of a Linux VM's memory, which holds its device state instead of guest RAM."""
 
 BUSY_GUEST_BYTES_MIN = 4 << 20
-"""The memory in use that suffices for every workload."""
+"""The memory in use that suffices for every single workload."""
+
+WORKLOAD_PART_BYTES_MIN = 1 << 20
 
 POWERED_OFF = "The guest powered off."
 """Do not reword it: releases before 0.7.0 have this in place of `VmStopped.powered_off`."""
@@ -233,12 +236,25 @@ _STEP_DESCRIPTIONS = {
 
 
 @dataclass(frozen=True, slots=True)
+class WorkloadPart:
+    """A further part of a combined workload. The fields are those of `Workload`."""
+
+    name: str
+    rate_bytes_per_s: int
+    set_bytes: int
+    block_bytes: int
+
+
+@dataclass(frozen=True, slots=True)
 class Workload:
     """A guest workload: `name` dirties `rate_bytes_per_s` over a working set of `set_bytes`.
 
     Guests with a disk write blocks of `block_bytes`. 0 selects the workload's default for any of
     the three; `idle` ignores them all. So does `trace`, which replays `trace`, a built-in name or
     an absolute path on the nodes, at `speed` times the recorded speed.
+
+    A combined workload has its further parts in `others`. Parts are in the order service, memory,
+    disk, so a guest serves clients exactly if `name` is `service`.
     """
 
     name: str
@@ -247,6 +263,33 @@ class Workload:
     block_bytes: int = 0
     trace: str = field(default="", metadata={"optional": True})
     speed: float = field(default=1.0, metadata={"optional": True})
+    others: tuple[WorkloadPart, ...] = field(default=(), metadata=added_in(5))
+
+    @property
+    def parts(self) -> tuple["Workload", ...]:
+        """Each part as a workload of its own. The VM's `steps` are those of the last one."""
+        if not self.others:
+            return (self,)
+        parts: tuple[Workload | WorkloadPart, ...] = (self, *self.others)
+        return tuple(
+            Workload(part.name, part.rate_bytes_per_s, part.set_bytes, part.block_bytes)
+            for part in parts
+        )
+
+    @property
+    def part_pages(self) -> list[int]:
+        """The pages that each part of a combined workload needs. Saved states depend on them."""
+        pages = []
+        for part in self.parts:
+            match part.name:
+                case "service":
+                    size = BUSY_GUEST_BYTES_MIN
+                case "database":  # its set is on the disk, and takes a word of memory for each page
+                    size = WORKLOAD_PART_BYTES_MIN + part.set_bytes // PAGE_BYTES * 8
+                case _:
+                    size = WORKLOAD_PART_BYTES_MIN + part.set_bytes
+            pages.append(-(-size // PAGE_BYTES))
+        return pages
 
 
 class DiskFile(enum.Enum):
@@ -470,6 +513,8 @@ class VmSpec:
         if self.guest is not None or not self.memory_in_use:
             return pages
         least = max(self.workload.set_bytes + PAGE_BYTES, BUSY_GUEST_BYTES_MIN)
+        if self.workload.others:
+            least = sum(self.workload.part_pages) * PAGE_BYTES
         wanted = max(self.memory_in_use, 0 if self.workload.name == "idle" else least)
         return min(pages, -(-wanted // PAGE_BYTES))
 

@@ -2,10 +2,11 @@
 
 import posixpath
 import re
-from dataclasses import replace
+from collections.abc import Sequence
+from dataclasses import asdict, replace
 from pathlib import Path
 
-from protocol.names import PAGE_BYTES, Fill, VmSpec, Workload
+from protocol.names import PAGE_BYTES, Fill, VmSpec, Workload, WorkloadPart
 from protocol.units import BYTES_MAX, exact_size, parse_rate, parse_size
 
 DISK_WORKLOADS = ("ledger", "database")
@@ -17,6 +18,13 @@ WORKLOADS = (
     *("service", "trace"),
 )
 """The names of all workloads."""
+
+PASSIVE_WORKLOADS = ("idle", "service")
+"""The workloads that make no step on their own."""
+
+MEMORY_WORKLOADS = tuple(
+    name for name in WORKLOADS if name not in (*PASSIVE_WORKLOADS, *DISK_WORKLOADS, "trace")
+)
 
 BUILTIN_TRACES = ("idle", "redis", "web")
 TRACE_SPEED_MIN, TRACE_SPEED_MAX = 0.001, 1000
@@ -34,13 +42,40 @@ SERVICE_BYTES_MIN = 4 << 20
 LOG_BLOCKS = 64
 """The number of blocks in a database's log, and the minimum for a ledger's."""
 
+_PART_KINDS = (("service",), MEMORY_WORKLOADS, DISK_WORKLOADS)
+_RATE_MIN_BYTES_PER_S = 1
+"""Stands for `rate=0`, because a stored rate of 0 selects the default."""
+
 _LINUX_BOOT_BYTES = 100 << 20
 _BLOCKS = {"ledger": ("entry", 512), "database": ("page", 4096)}
 _BLOCK_BYTES_MAX = 64 * 1024
 
 
 def parse_workload(text: str) -> Workload:
-    """Parse `NAME:rate=RATE,set=SIZE`. Raises ValueError with the expected form."""
+    """Parse `NAME:rate=RATE,set=SIZE`, or several joined by `+`. Raises ValueError."""
+    # A sign may also be part of a number, or of a trace's file name.
+    texts = re.split(r"\+(?![0-9.])", text, maxsplit=len(_PART_KINDS))
+    if len(texts) == 1 or text.lstrip().startswith("trace:"):
+        return _parse_single(text)
+
+    parts = [_parse_single(part) for part in texts]
+    ordered = [part for names in _PART_KINDS for part in parts if part.name in names]
+    kinds = [names for names in _PART_KINDS if any(part.name in names for part in parts)]
+    if len(kinds) < len(parts):
+        raise ValueError(
+            f"invalid workload {text!r}: combine the service, one memory workload and one disk "
+            "workload, as in service+hotspot+ledger; idle and trace run alone"
+        )
+    if unused := find_unused_option(ordered[0]):
+        raise ValueError(unused)
+    others = tuple(
+        WorkloadPart(part.name, part.rate_bytes_per_s, part.set_bytes, part.block_bytes)
+        for part in ordered[1:]
+    )
+    return replace(ordered[0], others=others)
+
+
+def _parse_single(text: str) -> Workload:
     name, colon, rest = text.strip().partition(":")
     if name not in WORKLOADS:
         raise ValueError(f"unknown workload {name!r}: choose one of {', '.join(WORKLOADS)}")
@@ -55,7 +90,15 @@ def parse_workload(text: str) -> Workload:
     settings = _parse_settings(text, name, rest)
     block = _parse_block_size(name, settings)
     rate = _parse_workload_rate(name, settings["rate"], block) if "rate" in settings else 0
+    if "rate" in settings and name not in PASSIVE_WORKLOADS:
+        rate = max(rate, _RATE_MIN_BYTES_PER_S)
     return Workload(name, rate, parse_size(settings["set"]) if "set" in settings else 0, block)
+
+
+def part_names(text: str) -> list[str]:
+    """Return the names of the parts of a workload as the API shows it, which may be `linux`."""
+    parts = [text] if text.startswith("trace:") else text.split("+")
+    return [part.partition(":")[0] for part in parts]
 
 
 def _parse_trace(text: str) -> Workload:
@@ -85,8 +128,10 @@ def resolve_trace(text: str, folder: Path) -> str:
     return format_workload(replace(workload, trace=str(path.absolute())))
 
 
-def trace_fields(workload: Workload) -> dict[str, object]:
-    """Return the fields that only the stored form of a trace workload has."""
+def optional_fields(workload: Workload) -> dict[str, object]:
+    """Return the fields that only the stored form of a trace or a combined workload has."""
+    if workload.others:
+        return {"others": [asdict(part) for part in workload.others]}
     return {"trace": workload.trace, "speed": workload.speed} if workload.trace else {}
 
 
@@ -143,9 +188,42 @@ def block_bytes(workload: Workload) -> int:
     """Return the size of the blocks that the workload writes to its disk, or 0 if it uses no
     disk.
     """
-    if workload.name not in _BLOCKS:
+    if not uses_disk(workload):
         return 0
-    return workload.block_bytes or _BLOCKS[workload.name][1]
+    part = workload.parts[-1]
+    return part.block_bytes or _BLOCKS[part.name][1]
+
+
+def uses_disk(workload: Workload) -> bool:
+    return workload.parts[-1].name in DISK_WORKLOADS
+
+
+def find_unused_option(workload: Workload, disks_bytes: Sequence[int] = ()) -> str | None:
+    """Return a message if an option is accepted, but does not have the effect that it names."""
+    if workload.name in PASSIVE_WORKLOADS and (workload.rate_bytes_per_s or workload.set_bytes):
+        writer = format_workload(replace(workload, name="uniform"))
+        remedy = writer if workload.name == "idle" else f"service+{writer}"
+        return f"workload {workload.name} has no write rate and no working set: use {remedy}"
+    last = workload.parts[-1]
+    if last.name == "database" and disks_bytes:
+        room_bytes = disks_bytes[0] - LOG_BLOCKS * block_bytes(last)
+        if 0 < room_bytes < last.set_bytes:
+            return (
+                f"workload database uses only {exact_size(room_bytes)} of its set of "
+                f"{exact_size(last.set_bytes)}: give the VM a larger disk, or use a smaller set"
+            )
+    return None
+
+
+def check_combined_memory(workload: Workload, memory_bytes: int) -> str | None:
+    """Return an error message if the parts of a combined workload do not fit, otherwise None."""
+    needed_bytes = sum(workload.part_pages) * PAGE_BYTES
+    if not workload.others or needed_bytes <= memory_bytes:
+        return None
+    return (
+        f"Workload {format_workload(workload)} needs {exact_size(needed_bytes)} of memory, but has "
+        f"{exact_size(memory_bytes)}: give the VM more memory, or use a smaller set."
+    )
 
 
 def check_workload_disks(workload: Workload, disks_bytes: tuple[int, ...]) -> str | None:
@@ -153,8 +231,9 @@ def check_workload_disks(workload: Workload, disks_bytes: tuple[int, ...]) -> st
 
     A guest uses only the first disk.
     """
-    if workload.name not in DISK_WORKLOADS:
+    if not uses_disk(workload):
         return None
+    workload = workload.parts[-1]
     block = block_bytes(workload)
     if problem := _check_block_size(workload.name, block):
         return f"Workload {workload.name} cannot write blocks of {block} bytes: {problem}."
@@ -174,6 +253,8 @@ def check_workload_disks(workload: Workload, disks_bytes: tuple[int, ...]) -> st
 
 def format_workload(workload: Workload) -> str:
     """Return the text that `parse_workload` reads back as `workload`, without default values."""
+    if workload.others:
+        return "+".join(map(format_workload, workload.parts))
     if workload.trace:
         speed = "" if workload.speed == 1 else f",speed={workload.speed}".removesuffix(".0")
         return f"trace:{workload.trace}{speed}"
@@ -191,8 +272,8 @@ def format_workload(workload: Workload) -> str:
 
 def disk_bytes(spec: VmSpec) -> int:
     """Return the size of the disk that the guest uses, or 0 if its workload uses none."""
-    uses_disk = spec.guest is not None or spec.workload.name in DISK_WORKLOADS
-    return spec.disks[0].size_bytes if spec.disks and uses_disk else 0
+    is_used = spec.guest is not None or uses_disk(spec.workload)
+    return spec.disks[0].size_bytes if spec.disks and is_used else 0
 
 
 def expected_memory_bytes(spec: VmSpec) -> int:
@@ -202,6 +283,8 @@ def expected_memory_bytes(spec: VmSpec) -> int:
         return min(usable_bytes, _LINUX_BOOT_BYTES + usable_bytes // 64)
     if spec.fill is not Fill.ZERO:
         return usable_bytes
+    if any(part.name in MEMORY_WORKLOADS and part.set_bytes for part in workload.others):
+        return sum(workload.part_pages) * PAGE_BYTES
     if workload.name == "idle" or workload.name in DISK_WORKLOADS:
         return 0
     return workload.set_bytes or usable_bytes

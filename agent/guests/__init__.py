@@ -2,7 +2,8 @@
 
 workloads.py defines the `Guest` interface, and factory.py picks the implementation. writers.py and
 distributions.py dirty memory, replay.py follows a trace, ledger.py and database.py use a disk, and
-service.py answers network clients.
+service.py answers network clients. A combined workload is several guests, each with pages of its
+own. pacing.py keeps each at its rate.
 """
 
 from agent.guests.factory import create_guest

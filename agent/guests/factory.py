@@ -19,9 +19,9 @@ def create_guest(
     processor: Processor | None = None,
 ) -> Guest:
     """Create a guest that continues from the state in `memory`. Call `boot` on it for a new VM."""
-    if clients is not None:
-        return Service(workload, memory, clients, marks, processor)
     match workload.name:
+        case "service" if clients is not None:
+            return Service(workload, memory, clients, marks, processor)
         case "idle" | "trace":  # the worker creates a `Replay` once it has read the file
             return Idle()
         case "ledger":

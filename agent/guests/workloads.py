@@ -5,7 +5,13 @@ from typing import Protocol
 from protocol.errors import ClusterError
 from protocol.names import PAGE_BYTES, Workload
 from protocol.units import exact_size
-from protocol.workload import DISK_WORKLOADS, SERVICE_BYTES_MIN, WORKLOADS, block_bytes
+from protocol.workload import (
+    DISK_WORKLOADS,
+    MEMORY_WORKLOADS,
+    SERVICE_BYTES_MIN,
+    WORKLOADS,
+    block_bytes,
+)
 
 _RATES_BYTES_PER_S = {
     "idle": 0,
@@ -67,7 +73,20 @@ def rate_bytes_per_s(workload: Workload) -> int:
 def working_set_pages(workload: Workload, pages: int) -> int:
     """Return the size of the working set in pages, excluding the register page."""
     default = pages // 16 if workload.name in ("hotspot", "hotcold") else pages - 1
-    return max(1, min(workload.set_bytes // PAGE_BYTES or default, pages - 1))
+    wanted = workload.set_bytes // PAGE_BYTES if workload.set_bytes else default
+    return max(1, min(wanted, pages - 1))
+
+
+def divide_memory(workload: Workload, pages: int) -> list[slice]:
+    """Return the pages of each part of a workload. Saved states depend on this layout.
+
+    The last part begins at page 0, where the disk device and post-copy expect a disk's queue. The
+    spare pages go to the memory workload, or else to the service.
+    """
+    sizes = workload.part_pages
+    is_writer = [part.name in MEMORY_WORKLOADS for part in workload.parts]
+    sizes[is_writer.index(True) if any(is_writer) else 0] += pages - sum(sizes)
+    return [slice(sum(sizes[index + 1 :]), sum(sizes[index:])) for index in range(len(sizes))]
 
 
 def validate_workload(workload: Workload, memory_bytes: int) -> str | None:
@@ -94,7 +113,7 @@ def validate_workload(workload: Workload, memory_bytes: int) -> str | None:
             f"The working set of workload {name} is {workload.set_bytes} bytes; it must be 0 (its "
             f"default) or a multiple of {PAGE_BYTES}."
         )
-    if workload.set_bytes > memory_bytes:
+    if workload.set_bytes > memory_bytes and name != "database":  # whose set is on its disk
         return (
             f"The working set of workload {name} is {exact_size(workload.set_bytes)}, but the VM "
             f"has only {exact_size(memory_bytes)}."

@@ -77,8 +77,8 @@ def summary(clients: Clients, state: ClusterState) -> Content:
 
 
 def _serves(details: Vm) -> bool:
-    workload = details["workload"].partition(":")[0]
-    return bool(details["address"]) and (workload == "service" or details["guest"] == "linux")
+    is_service = details["workload"].startswith("service")
+    return bool(details["address"]) and (is_service or details["guest"] == "linux")
 
 
 def install(registry: Registry, clients: Clients) -> None:

@@ -9,6 +9,7 @@ from collections.abc import Callable
 from enum import Enum, auto
 
 from protocol.messages import Arbitrate, Hello, RemoveFiles, RetireWitness, VmStopped
+from protocol.names import Workload
 from protocol.revisions import revision_of
 
 
@@ -20,6 +21,7 @@ class Capability(Enum):
     CHANGE_SWITCHES = auto()
     CHECKPOINTS = auto()
     CLOUD_WITNESS = auto()
+    COMBINED_WORKLOADS = auto()
     COMPACT_DISKS = auto()
     DISK_CHECKS = auto()
     DISK_JOBS = auto()
@@ -71,6 +73,7 @@ IS_ANNOUNCED: dict[Capability, Callable[[Hello], bool]] = {
     Capability.CHANGE_SWITCHES: _since_0_2_0,
     Capability.CHECKPOINTS: _since_0_2_0,
     Capability.CLOUD_WITNESS: _since_0_2_0,
+    Capability.COMBINED_WORKLOADS: _understands(Workload, "others"),
     Capability.COMPACT_DISKS: _since_0_3_0,
     Capability.DISK_CHECKS: _since_0_4_0,
     Capability.DISK_JOBS: lambda hello: hello.runs_disk_jobs,

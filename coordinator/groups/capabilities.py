@@ -37,6 +37,8 @@ def _needed_capabilities(spec: VmSpec) -> Iterator[Capability]:
         yield Capability.HOT_PLUG
     if spec.workload.trace:
         yield Capability.WRITE_TRACES
+    if spec.workload.others:
+        yield Capability.COMBINED_WORKLOADS
 
 
 def may_use_released_agent(state: CoreState, spec: VmSpec) -> bool:
@@ -51,7 +53,9 @@ def check_agent(state: CoreState, node: NodeName, vm: VmName, spec: VmSpec) -> D
     """Decline if the node's agent is too old for the VM."""
     if not is_too_old(state, node, spec):
         return None
-    if has_growing_disks(spec):
+    if spec.workload.others:
+        detail = "which combines workloads: upgrade the node"
+    elif has_growing_disks(spec):
         detail = "which has a dynamic or differencing disk: upgrade the node, or use fixed disks"
     elif spec.workload.trace:
         detail = "which replays a trace: upgrade the node"

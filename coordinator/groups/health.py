@@ -11,6 +11,7 @@ from coordinator.store.group_properties import IS_ALIVE_MS, LOOKS_ALIVE_MS, NONE
 from coordinator.store.group_rows import ResourceRow
 from protocol.messages import VmReport
 from protocol.names import PAGE_BYTES, Epoch, Hold, Incarnation, Workload
+from protocol.workload import PASSIVE_WORKLOADS
 
 SLOWEST_S = 10.0
 """A guest that writes less than one page in this time is exempt from the progress check."""
@@ -94,9 +95,10 @@ Finding = Unhealthy | StopTimedOut
 
 def makes_steps(workload: Workload) -> bool:
     """Return whether a running guest with this workload makes a step within `SLOWEST_S`."""
-    if workload.name in ("idle", "service"):  # a service may have no clients
+    counted = workload.parts[-1]
+    if counted.name in PASSIVE_WORKLOADS:  # a service may have no clients
         return False
-    rate = workload.rate_bytes_per_s
+    rate = counted.rate_bytes_per_s
     return rate == 0 or rate * SLOWEST_S >= PAGE_BYTES  # 0 selects the default rate, which is fast
 
 

@@ -16,10 +16,11 @@ from protocol.names import (
     VmDisk,
     VmSpec,
     Workload,
+    WorkloadPart,
 )
 from protocol.processors import Processor
 from protocol.records import Form, form_of, named_data, read_named
-from protocol.workload import trace_fields
+from protocol.workload import optional_fields
 
 Data = Mapping[str, Any]
 
@@ -39,7 +40,7 @@ def spec_data(spec: VmSpec) -> dict[str, Any]:
             "rate_bytes_per_s": spec.workload.rate_bytes_per_s,
             "set_bytes": spec.workload.set_bytes,
             "block_bytes": spec.workload.block_bytes,
-            **trace_fields(spec.workload),
+            **optional_fields(spec.workload),
         },
         "disks": [disk.entry for disk in spec.disks],
         "home": spec.home,
@@ -66,7 +67,8 @@ def _usual_files(disks: tuple[VmDisk, ...], processor: object) -> list[str]:
 
 
 def read_spec(data: Data) -> VmSpec:
-    workload = Workload(**data["workload"])
+    others = tuple(WorkloadPart(**part) for part in data["workload"].get("others", ()))
+    workload = Workload(**{**data["workload"], "others": others})
     disks = tuple(VmDisk(*entry) for entry in data.get("disks", ()))
     files = data.get("files") or _usual_files(disks, data.get("processor"))
     of_disks = data.get("disk_fields") or [{}] * len(disks)

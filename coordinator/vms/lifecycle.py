@@ -59,6 +59,7 @@ from protocol.names import (
 )
 from protocol.naming import same_file
 from protocol.vm_files import ANY_VHDX, is_vhdx
+from protocol.workload import find_unused_option
 
 
 def _without_merge(vm: VmRow) -> VmRow:
@@ -218,8 +219,14 @@ class CreateVmPlan(VmStatePlan[CreateVm]):
         if refusal := _check_tombstones(core_state, body.vm):
             return refusal
         if body.disk:
-            return self._on_disk(core_state, body)
-        return self._on_volumes(core_state, body, attached)
+            writes = self._on_disk(core_state, body)
+        else:
+            writes = self._on_volumes(core_state, body, attached)
+        unused = find_unused_option(whole.workload, [disk.size_bytes for disk in whole.disks])
+        if unused is None or isinstance(writes, Declined):
+            return writes
+        warning = entries.workload_option_unused(body.vm, unused)
+        return replace(writes, log_entries=(*writes.log_entries, warning))
 
     def _on_volumes(
         self, state: CoreState, body: CreateVm, attached: dict[str, VmDisk]

@@ -42,6 +42,7 @@ from protocol.workload import (
     LINUX_BYTES_MIN,
     LINUX_IMAGE_BYTES_MIN,
     LINUX_WORKLOAD,
+    check_combined_memory,
     check_workload_disks,
 )
 
@@ -168,6 +169,8 @@ def check_spec(state: CoreState, spec: VmSpec, *, stays_off: bool = False) -> De
             "more."
         )
         return Declined(ErrorCode.BAD_WORKLOAD, message)
+    if error := check_combined_memory(workload, size):
+        return Declined(ErrorCode.BAD_WORKLOAD, error, is_lab_limit=True)
     if error := check_workload_disks(workload, tuple(disk.size_bytes for disk in spec.disks)):
         return Declined(ErrorCode.NO_DISK, error, is_lab_limit=True)
     return None

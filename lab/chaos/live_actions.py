@@ -165,7 +165,10 @@ VMS = {
         " --workload ledger:rate=40KiB/s,entry=4096"
     ),
     "vm3": "--memory 4MiB --volume Volume2 --disk 4MiB --workload database:rate=20KiB/s,set=256KiB",
-    "vm4": "--memory 4MiB --volume Volume2 --workload service --switch external",
+    "vm4": (
+        "--memory 6MiB --volume Volume2 --disk 1MiB --switch external"
+        " --workload service+wave:rate=20KB/s+ledger:rate=5/s"
+    ),
     "vm5": "--memory 24MiB --volume Volume1 --workload wave:rate=100KB/s",
 }
 """The options of each VM. Together they write a tenth of what the slowest link carries."""

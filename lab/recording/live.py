@@ -17,6 +17,7 @@ from lab.recording.programs import ProgramRecorder
 from lab.recording.read_back import DiskReader
 from lab.recording.workers import WorkerRecorder
 from protocol.io.clock import boottime
+from protocol.workload import part_names
 from san.io.write_log import KeysEntry, keeping_write_log, read_write_log, write_log_files
 
 SAMPLE_INTERVAL_S = 0.01
@@ -170,7 +171,7 @@ class LiveRecorder:
         try:
             async with self._poll_lock:
                 vms = await self._api_recorder.poll()
-                ledgers = (vm["name"] for vm in vms if vm["workload"].startswith("ledger"))
+                ledgers = (vm["name"] for vm in vms if "ledger" in part_names(vm["workload"]))
                 self._workers.ledgers = set(ledgers)
                 await self._disks.locate(self._api, vms)
                 if self._api_recorder.newest_attempt > self._newest_attempt:

@@ -33,7 +33,7 @@ from lab.rehearsal.template import Template
 from lab.scenarios.live.speed import faster_topology
 from lab.topology.checks import check_machine
 from lab.topology.topology import Timing, Topology, Vm
-from protocol.workload import DISK_WORKLOADS, SERVICE_BYTES_MIN
+from protocol.workload import MEMORY_WORKLOADS, SERVICE_BYTES_MIN, uses_disk
 
 SPEED = 60
 """Divides timers such as the four minutes for which VMs wait for an isolated node."""
@@ -85,15 +85,16 @@ def _lightened(vm: Vm, in_use_bytes: int) -> Vm:
     workload, settings = vm.parsed_workload, dict(vm)
     if vm.guest != "synthetic" or settings["dynamic_memory"]:
         return vm
-    if workload.name in (*DISK_WORKLOADS, "trace"):
+    if uses_disk(workload) or workload.trace:
         return vm
     changes: dict[str, object] = {"fill": "random"}
     if workload.name == "service":
         in_use_bytes = max(in_use_bytes, SERVICE_BYTES_MIN)
-    elif workload.name != "idle":
-        busy_processors = min(1.0, rate_bytes_per_s(workload) / BYTES_PER_PROCESSOR_S)
+    if (writer := workload.parts[-1]).name in MEMORY_WORKLOADS:
+        busy_processors = min(1.0, rate_bytes_per_s(writer) / BYTES_PER_PROCESSOR_S)
         percent = math.ceil(100 * busy_processors / settings["processor_count"])
-        changes |= {"workload": "idle", "processor_demand": settings["processor_demand"] or percent}
+        changes["workload"] = "service" if workload.name == "service" else "idle"
+        changes["processor_demand"] = settings["processor_demand"] or percent
     return vm.model_copy(update={**changes, "memory_in_use": min(vm.memory, in_use_bytes)})
 
 

@@ -24,7 +24,12 @@ from protocol.units import exact_size, plural
 from protocol.vm_settings.table import with_spec_values
 from protocol.windows.cloud_witness import witness_name
 from protocol.windows.personalities import Feature, Personality
-from protocol.workload import LINUX_IMAGE_BYTES_MIN, expected_memory_bytes, parse_workload
+from protocol.workload import (
+    LINUX_IMAGE_BYTES_MIN,
+    check_combined_memory,
+    expected_memory_bytes,
+    parse_workload,
+)
 
 if TYPE_CHECKING:
     from lab.topology.topology import Topology, Vm
@@ -345,7 +350,9 @@ def _check_vms(topology: "Topology") -> Iterator[Problem]:
             hint = did_you_mean(vm.node, topology.nodes)
             yield (*place, "node"), f"VM {name!r} refers to unknown node {vm.node!r}: {hint}"
         yield from _check_guest(topology, name)
-        if vm.parsed_workload.set_bytes > vm.memory - PAGE_BYTES:
+        if problem := check_combined_memory(vm.parsed_workload, vm.memory):
+            yield (*place, "workload"), f"VM {name!r}: {problem.removesuffix('.')}"
+        elif vm.parsed_workload.set_bytes > vm.memory - PAGE_BYTES:
             yield (
                 (*place, "workload"),
                 f"the working set of VM {name!r} does not fit in {size}, of which the guest "

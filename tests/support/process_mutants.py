@@ -152,7 +152,7 @@ def reset_the_registers_on_the_target(worker):
 
     def mutated(self, command):
         if not self._config.boot:
-            self._guest.boot(self._config.spec.seed)
+            self._parts[-1].guest.boot(self._config.spec.seed)
         run(self, command)
 
     worker.Worker._run_until_paused = mutated

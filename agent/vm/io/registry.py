@@ -45,7 +45,7 @@ from protocol.errors import ClusterError
 from protocol.io.machine_memory import machine_memory
 from protocol.messages.disk_io import DiskIo
 from protocol.names import Epoch, Hold, VmDisk, VmName, VmSpec
-from protocol.workload import DISK_WORKLOADS, disk_bytes, expected_memory_bytes
+from protocol.workload import disk_bytes, expected_memory_bytes, uses_disk
 
 T = TypeVar("T")
 
@@ -210,7 +210,7 @@ class VmManager:
         self, name: VmName, vm: VmInstance, epoch: Epoch, *, boot: bool = False
     ) -> None:
         """Open the VM's disks at `epoch`, and serve them if its worker exists."""
-        if vm.is_ending or not (vm.spec.volumes or vm.spec.workload.name in DISK_WORKLOADS):
+        if vm.is_ending or not (vm.spec.volumes or uses_disk(vm.spec.workload)):
             return
         disk = vm.disk = DiskAttachment(name, vm.spec, self._storage, self._feed)
         await disk.open(epoch, boot=boot)

@@ -9,10 +9,12 @@ import os
 import select
 from dataclasses import dataclass, replace
 
-from agent.guests import Guest, create_guest, rate_bytes_per_s, unit_bytes
+from agent.guests import create_guest
 from agent.guests.disk_queue import DiskQueue
+from agent.guests.pacing import SLEEP_MAX_S, PacedGuest
 from agent.guests.replay import Replay
 from agent.guests.service import ConnectionPages
+from agent.guests.workloads import divide_memory
 from agent.io.clock import boottime_ns
 from agent.memory.io import uffd_missing
 from agent.memory.io.dirty_tracker import KERNEL, DirtyMap
@@ -29,22 +31,14 @@ from agent.vm.io.fill import fill_memory
 from agent.vm.throttle import CpuThrottle
 from protocol.errors import ClusterError
 from protocol.io.realtime import THIS_THREAD, unboost
-from protocol.names import PAGE_BYTES, Hold, VmSpec
+from protocol.names import Hold, VmSpec
 from protocol.traces.io.files import load_trace_for
-from protocol.traces.trace import MICROSECONDS
 from protocol.vm_settings.adapter_list import client_obstacle, macs_of
 from protocol.workload import block_bytes
 
 EXIT_DONE = 0
 EXIT_FAILED = 1
 EXIT_AGENT_GONE = 3
-
-_SLEEP_MIN_S = 0.001
-_SLEEP_MAX_S = 0.01
-"""Maximum sleep between progress updates when no event will wake the worker."""
-
-_DEBT_MAX_S = 0.02
-"""A guest that was starved of CPU catches up on at most this much work."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,23 +100,31 @@ class Worker:
         self._config = config
         self._shared = shared
         self._control = shared.control
-        self._written_bytes = 0
         self._has_replied = False
         self._uffd = -1
         workload = config.spec.workload
         marks = shared.marks.marks if shared.marks else None
         memory = shared.memory.array[: config.spec.usable_pages]
         self._adapter = self._create_adapter(config) if workload.name == "service" else None
-        self._guest: Guest = create_guest(
-            workload, memory, marks, config.disk_bytes, self._adapter, config.spec.processor
-        )
+        self._connections: ConnectionPages | None = None
+        self._parts: list[PacedGuest] = []
+        for part, pages in zip(workload.parts, divide_memory(workload, len(memory)), strict=True):
+            own_marks = None if marks is None else marks[pages]
+            guest = create_guest(
+                part,
+                memory[pages],
+                own_marks,
+                config.disk_bytes,
+                self._adapter,
+                config.spec.processor,
+            )
+            self._parts.append(PacedGuest(part, guest))
+            if part.name == "service":
+                self._connections = ConnectionPages(memory[pages], own_marks)
         self._is_connected = False
         self._is_cut_off = self._adapter is not None and bool(client_obstacle(config.spec))
-        """Clients cannot reach the guest, which then has nothing to do."""
+        """Clients cannot reach the guest, so its service has nothing to do."""
 
-        self._connections = None if self._adapter is None else ConnectionPages(memory, marks)
-        self._unit_bytes = unit_bytes(workload)
-        self._units_per_s = rate_bytes_per_s(workload) / self._unit_bytes
         self._disk: DiskDevice | None = None
         if shared.ring is not None:
             self._disk = DiskDevice(
@@ -174,14 +176,15 @@ class Worker:
         for done_bytes in fill_memory(self._shared.memory, spec.fill, spec.seed, spec.filled_pages):
             self._control.set_filled(done_bytes)
             self._wait(0)
-        self._guest.boot(spec.seed)
+        for part in self._parts:
+            part.guest.boot(spec.seed)
 
     def _load_trace(self) -> None:
         """Create the guest of a trace workload, and boot it if the VM is new."""
         spec, shared = self._config.spec, self._shared
         marks = shared.marks.marks if shared.marks else None
-        self._guest = replay = Replay(load_trace_for(spec), shared.memory.array, marks)
-        self._units_per_s = MICROSECONDS * spec.workload.speed
+        replay = Replay(load_trace_for(spec), shared.memory.array, marks)
+        self._parts = [PacedGuest(spec.workload, replay)]
         if self._config.boot:
             replay.boot(spec.seed)
             for _ in replay.fill():
@@ -233,20 +236,24 @@ class Worker:
             command, now_ns = self._control.command, boottime_ns()
             if may_run(command.holds, self._shared.lease.end_s, now_ns / 1e9):
                 return command
-            self._control.write_progress(self._guest.steps, self._written_bytes, now_ns)
+            self._write_progress(now_ns)
             if command.sequence != acked_sequence:
                 self._reply(command, WorkerState.PAUSED, now_ns)
                 acked_sequence = command.sequence
             # A command wakes the worker, but a lease renewal does not, so poll for that.
-            self._wait(None if command.holds else _SLEEP_MAX_S)
+            self._wait(None if command.holds else SLEEP_MAX_S)
 
     def _run_until_paused(self, command: Command) -> None:
         """Step the guest at its workload's rate until it must pause.
 
         Throttled time does not accrue work, so the guest does not catch up on it.
         """
-        control, lease, guest = self._control, self._shared.lease, self._guest
-        acked_sequence, throttle, budget = None, CpuThrottle(boottime_ns()), 1.0
+        control = self._control
+        lease = self._shared.lease
+        acked_sequence = None
+        throttle = CpuThrottle(boottime_ns())
+        for part in self._parts:
+            part.budget = 1.0
         while True:
             now_ns = boottime_ns()
             if not may_run(command.holds, lease.end_s, now_ns / 1e9):
@@ -258,51 +265,46 @@ class Worker:
             if command.sequence != acked_sequence:
                 self._reply(command, WorkerState.RUNNING, now_ns)
                 acked_sequence = command.sequence
-            budget += throttle.advance(now_ns, control.throttle) * self._units_per_s
-            budget = min(budget, 1 + _DEBT_MAX_S * self._units_per_s)
-            if self._is_cut_off:
-                sleep_s, budget = _SLEEP_MAX_S, 0.0
-            elif throttle.is_open:
-                done = self._step(int(budget))
-                budget -= done
-                if isinstance(guest, Replay):
-                    self._written_bytes = guest.written_pages * PAGE_BYTES
-                else:
-                    self._written_bytes += done * self._unit_bytes
-                sleep_s = self._next_step_delay_s(budget, done)
+            running_s = throttle.advance(now_ns, control.throttle)
+            for part in self._parts:
+                part.accrue(running_s)
+            if throttle.is_open:
+                sleep_s = self._step()
             else:
                 self._complete_disk_io()
-                sleep_s = min(throttle.opens_in_s, _SLEEP_MAX_S)
-            control.write_progress(guest.steps, self._written_bytes, now_ns)
-            self._wait(sleep_s, is_open=throttle.is_open and budget >= 1)
+                sleep_s = min(throttle.opens_in_s, SLEEP_MAX_S)
+            self._write_progress(now_ns)
+            may_serve = throttle.is_open and not self._is_cut_off and self._parts[0].budget >= 1
+            self._wait(sleep_s, is_open=may_serve)
             command = control.command
 
-    def _step(self, budget: int) -> int:
-        """Run one step, and submit its disk requests at the epoch that the guest stamped on
-        them.
+    def _step(self) -> float:
+        """Run one step of each part, and return how long to sleep.
+
+        Disk requests are submitted at the epoch that the guest stamped on them.
         """
-        self._guest.epoch = epoch = self._control.epoch
-        if self._disk is None:
-            return self._guest.step(budget)
+        epoch = self._control.epoch
         self._complete_disk_io()
-        done = self._guest.step(budget)
+        sleep_s = SLEEP_MAX_S
+        for part in self._parts[1:] if self._is_cut_off else self._parts:
+            sleep_s = min(sleep_s, part.step(epoch))
         # A step can block for long on a missing page. Submit its requests only if the lease is
         # still valid; otherwise they go out with the next step.
-        if may_run(Hold.NONE, self._shared.lease.end_s, boottime_ns() / 1e9):
+        lease = self._shared.lease
+        if self._disk is not None and may_run(Hold.NONE, lease.end_s, boottime_ns() / 1e9):
             self._disk.submit_requests(epoch)
-        return done
+        return sleep_s
+
+    def _write_progress(self, now_ns: int) -> None:
+        # Requests touch only a few pages, so they do not count beside a part that writes.
+        writers = self._parts[1:] if self._adapter is not None else self._parts
+        written_bytes = sum(part.written_bytes for part in writers or self._parts)
+        self._control.write_progress(self._parts[-1].guest.steps, written_bytes, now_ns)
 
     def _complete_disk_io(self) -> None:
         """Deliver disk completions, and notify the agent when none is outstanding."""
         if self._disk is not None and self._disk.deliver_completions():
             os.eventfd_write(self._shared.reply_fd, 1)
-
-    def _next_step_delay_s(self, budget: float, done: int) -> float:
-        if budget >= 1:
-            waits = self._disk is not None or self._adapter is not None
-            return _SLEEP_MAX_S if waits and not done else 0.0  # waiting for the disk or a client
-        due_s = (1 - budget) / self._units_per_s
-        return min(max(due_s, _SLEEP_MIN_S), _SLEEP_MAX_S)
 
     def _wait(self, timeout_s: float | None, *, is_open: bool = False) -> None:
         """Wait for a command or, if `is_open`, a client.

@@ -25,7 +25,7 @@ from protocol.error_codes import ErrorCode
 from protocol.names import PAGE_BYTES, Fill
 from protocol.units import SECTOR_BYTES, format_size, parse_size
 from protocol.vm_settings.table import GENERATED_SETTINGS
-from protocol.workload import WORKLOADS, resolve_trace
+from protocol.workload import WORKLOADS, find_unused_option, parse_workload, resolve_trace
 
 Name = Annotated[str, typer.Argument(metavar="NAME", help="Name of the VM.")]
 Compatible = Annotated[
@@ -164,6 +164,7 @@ def create(
         typer.Option(
             metavar="SPEC",
             help="Guest workload, such as hotspot:rate=50MB/s,set=64MiB or trace:FILE,speed=2. "
+            "Join several with +, as in service+hotspot+ledger. "
             f"Kinds: {', '.join(WORKLOADS)}.",
         ),
     ] = "idle",
@@ -315,6 +316,8 @@ def create(
     body |= {"parents": parent} if parent else {}
 
     async def command(session: Session) -> int:
+        if unused := find_unused_option(parse_workload(workload), body.get("disks", ())):
+            session.stderr.print(f"Warning: {unused}.", soft_wrap=True)
         if guest is GuestKind.LINUX and not (kernel or boot is BootSource.DISK):
             await _prepare_linux_image(session)
         async with watch_memory(session, off or no_wait, group=name) as watch:

@@ -29,7 +29,10 @@ DISKS_MAX = 16
 def _parse_workload(value: object) -> Workload:
     if not isinstance(value, str):
         raise ValueError("not a string")
-    return parse_workload(value if value.startswith("trace:") else check_length(value))
+    if not value.startswith("trace:"):
+        for part in value.split("+", maxsplit=2):
+            check_length(part)
+    return parse_workload(value)
 
 
 WorkloadText = Annotated[

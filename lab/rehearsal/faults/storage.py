@@ -14,7 +14,7 @@ from lab.rehearsal.writes import Effect, has_effect
 from protocol.api.vms import Vm
 from protocol.io.breakpoints import JobKind
 from protocol.units import MIB
-from protocol.workload import DISK_WORKLOADS
+from protocol.workload import DISK_WORKLOADS, part_names
 
 JOBS: dict[Effect, JobKind] = {
     Effect.EXPORT: "export",  # first, because the export of a running VM takes a checkpoint too
@@ -121,7 +121,7 @@ def _growing_volumes(vms: Sequence[Vm]) -> set[str]:
     return {
         disk["volume"]
         for vm in vms
-        if vm["running"] and vm["workload"].partition(":")[0] in ("linux", *DISK_WORKLOADS)
+        if vm["running"] and part_names(vm["workload"])[-1] in ("linux", *DISK_WORKLOADS)
         for disk in vm["disks"]
         if disk["kind"] != "fixed" or vm["checkpoint_count"]
     }

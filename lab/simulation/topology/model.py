@@ -7,8 +7,8 @@ from lab.topology.effects import unused_keys
 from lab.topology.networks import Nic, Wire, nic_overrides
 from lab.topology.roles import ROLE_KEYS
 from lab.topology.topology import Topology, Vm
+from protocol.workload import uses_disk
 
-DISK_WORKLOADS = ("ledger", "database")
 DISK_WORKLOAD = "ledger:rate=20KiB/s,entry=4096"
 """Stands in for both. The simulated guest also writes its memory at this rate."""
 
@@ -45,7 +45,7 @@ def simulated_part(topology: Topology) -> Topology:
 
 def _with_disk_io(topology: Topology) -> list[str]:
     shared = ((name, vm) for name, vm in topology.vms.items() if not vm.local)
-    names = [name for name, vm in shared if vm.parsed_workload.name in DISK_WORKLOADS]
+    names = [name for name, vm in shared if uses_disk(vm.parsed_workload)]
     return names[:DISK_WORKLOADS_MAX]
 
 
