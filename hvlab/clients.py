@@ -32,6 +32,23 @@ class Clients:
         return float(self._read("gap")["max_s"])
 
     @property
+    def response_p50_s(self) -> float:
+        """The median response time of all requests, each counted from when it was due."""
+        return self._response_s("p50_s")
+
+    @property
+    def response_p99_s(self) -> float:
+        """The 99th percentile of the response time."""
+        return self._response_s("p99_s")
+
+    def _response_s(self, key: str) -> float:
+        if not self.replies:
+            raise Inconclusive("no request got a reply, so there is no response time")
+        if "response" not in (self._result or {}):
+            raise Inconclusive("the lab's release measures no response times: upgrade the lab")
+        return float(self._read("response")[key])
+
+    @property
     def errors(self) -> tuple[str, ...]:
         """Why each dropped connection ended. Only a client's first connection counts."""
         return tuple(self._read("troubles"))

@@ -156,6 +156,10 @@ async def run_clients(
             "p99_s": result.gap_s(0.99),
             "max_s": result.gap_s(1.0),
         },
+        "response": {
+            "p50_s": result.times.quantile_s(0.5) if result.answers else None,
+            "p99_s": result.times.quantile_s(0.99) if result.answers else None,
+        },
         "migrations": [
             {key: row[key] for key in ("attempt", "outcome", "blackout_s")} for row in rows
         ],
@@ -186,6 +190,11 @@ def summary_lines(result: Data) -> list[str]:
         f"Longest wait for a reply, by client: median {gap['p50_s'] * 1000:.0f} ms, 99th "
         f"percentile {gap['p99_s'] * 1000:.0f} ms, maximum {gap['max_s'] * 1000:.0f} ms.",
     ]
+    if (response := result.get("response")) and result["answers"]:
+        lines.append(
+            f"Response time of all requests: median {response['p50_s'] * 1000:.1f} ms, 99th "
+            f"percentile {response['p99_s'] * 1000:.1f} ms."
+        )
     if not all(outage["has_ended"] for outage in result.get("outages", ())):
         lines.append("A client was still waiting at the end, so the outage was longer than that.")
     if result["protocol"] == Protocol.UDP:

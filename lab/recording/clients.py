@@ -11,7 +11,7 @@ from lab.checker.disruptions import Disruption
 from lab.cluster import Cluster
 from lab.net.clients.access import find_access
 from lab.net.clients.clients import (
-    THINK_TIME_S,
+    REQUEST_INTERVAL_S,
     LoadResult,
     ServiceClient,
     close,
@@ -20,6 +20,7 @@ from lab.net.clients.clients import (
 )
 from lab.net.clients.datagrams import open_udp_clients
 from lab.net.clients.dialects import LINES
+from lab.net.clients.response_times import ResponseTimes
 from lab.polling import until
 from lab.process.namespaces import run_in_namespace
 from protocol.vm_switch import client_port
@@ -30,20 +31,21 @@ VMS_MAX = 1000
 class LiveClients:
     """One client per VM. The clients use UDP because connections do not survive a failover.
 
-    A client waits `think_s` after each reply, so it may notice an outage that much too late. With
+    A client sends every `interval_s`, so it may notice an outage that much too late. With
     `connections`, each VM has that many TCP clients instead, which reconnect.
     """
 
     def __init__(
-        self, cluster: Cluster, *, think_s: float = THINK_TIME_S, connections: int = 0
+        self, cluster: Cluster, *, interval_s: float = REQUEST_INTERVAL_S, connections: int = 0
     ) -> None:
         self._connections = connections
-        self._think_s = think_s
+        self._interval_s = interval_s
         self._threads = ThreadPoolExecutor(VMS_MAX)  # a few clients would fill asyncio's own pool
         self._cluster = cluster
         self._stop = threading.Event()
         self._tasks: dict[str, asyncio.Future[LoadResult]] = {}
         self._clients: list[ServiceClient] = []
+        self._times: list[ResponseTimes] = []
 
     async def add(self, vms: Iterable[str]) -> None:
         """Start a client for each of these VMs that has none yet."""
@@ -53,7 +55,17 @@ class LiveClients:
                 port = client_port(LINES.port) if route.is_proxied else LINES.port
                 clients = run_in_namespace(route.host, partial(self._open, route.address, port))
                 self._clients += clients
-                load = partial(run_load, clients, math.inf, self._stop, think_s=self._think_s)
+                times = ResponseTimes()
+                times.period = (math.inf, math.inf)  # until `set_period`
+                self._times.append(times)
+                load = partial(
+                    run_load,
+                    clients,
+                    math.inf,
+                    self._stop,
+                    interval_s=self._interval_s,
+                    times=times,
+                )
                 if self._connections:  # a new connection needs the namespace too
                     load = partial(run_in_namespace, route.host, load)
                 self._tasks[vm] = asyncio.wrap_future(self._threads.submit(load))
@@ -71,6 +83,19 @@ class LiveClients:
             return all(client.answers > answers for client, answers in before) or None
 
         await until("a client got no reply", have_replies, within_s)
+
+    def set_period(self, began_at: float, ended_at: float = math.inf) -> None:
+        """From now on, count only the response times of requests that are due in this period."""
+        for times in self._times:
+            times.period = (began_at, ended_at)
+
+    async def response_times(self) -> ResponseTimes:
+        """Stop the clients and return the response times of all VMs."""
+        await self.finish()
+        merged = ResponseTimes()
+        for times in self._times:
+            merged.merge(times)
+        return merged
 
     async def dropped(self) -> int:
         """Stop the clients and return how many of them have lost a connection."""

@@ -95,6 +95,7 @@ async def _measure_migration(cluster: Cluster, clients: Sequence[Client]) -> lis
     repeated = [client.retransmits for client in clients]
     for client in clients:
         client.gap_s = 0.0
+        client.in_flight_max = 1  # a later request would hide the cost of a lost segment
     stop = threading.Event()
     client_task = asyncio.create_task(
         asyncio.to_thread(run_load, clients, 2 * MIGRATION_TIMEOUT_S, stop)

@@ -3,13 +3,13 @@
 import contextlib
 import heapq
 import itertools
-import math
 import resource
 import selectors
 import socket
 import sys
 import threading
 import time
+from collections import deque
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Protocol
@@ -17,15 +17,17 @@ from typing import Protocol
 from agent.guests.requests import ReceivedTotals
 from lab.net.clients.dialects import ANSWER_BYTES_MAX, LINES, Dialect
 from lab.net.clients.outages import Outage, OutageLog
+from lab.net.clients.response_times import ResponseTimes, Schedule
+from lab.process.clock import steady_time
 
-THINK_TIME_S = 0.01
-"""A client's think time after a reply.
-
-It is short, so that requests are in flight throughout a blackout.
-"""
+REQUEST_INTERVAL_S = 0.01
+"""Between two requests of a client. It is short, so that requests arrive throughout a blackout."""
 
 REQUESTS_PER_S_MAX = 5000
-"""With many clients the think time grows, so that they measure the guest without overloading it."""
+"""With many clients the interval grows, so that they measure the guest without overloading it."""
+
+IN_FLIGHT_MAX = 64
+"""The replies to so many requests fit the guest's send buffer, or it would close the connection."""
 
 REPLY_TIMEOUT_S = 10.0
 CONNECT_TIMEOUT_S = 5.0
@@ -41,9 +43,12 @@ class ServiceClient(Protocol):
 
     sock: socket.socket
     timeout_s: float
-    sent_at: float
+    sent: int
+    answered: int
+    """The number of the newest request that has a reply. The first has 1."""
+
     silent_since: float | None
-    """When the oldest request since the last reply was made."""
+    """Since when the client has been waiting for a reply."""
 
     gap_s: float
     error: str
@@ -54,13 +59,14 @@ class ServiceClient(Protocol):
     @property
     def lost(self) -> int: ...
 
-    def send(self, now: float) -> None: ...
+    def send(self, now: float) -> bool:
+        """Send a request, whether or not earlier ones have a reply. Return False if it cannot."""
 
     def receive(self, now: float) -> bool:
-        """Read from the socket. Return whether the awaited reply has arrived."""
+        """Read from the socket. Return whether the reply to the newest request has arrived."""
 
-    def on_timeout(self, now: float) -> None:
-        """Account for a request that has timed out."""
+    def keeps_waiting(self, now: float) -> bool:
+        """Return whether a reply is still to come, and account for one that has timed out."""
 
 
 @dataclass(slots=True, eq=False)
@@ -74,7 +80,12 @@ class Client:
     dialect: Dialect = LINES
     expected: ReceivedTotals = field(default_factory=ReceivedTotals)
     timeout_s: float = REPLY_TIMEOUT_S
-    sent_at: float = 0.0
+    in_flight_max: int = IN_FLIGHT_MAX
+    in_flight: deque[tuple[float, ReceivedTotals]] = field(default_factory=deque)
+    """When each unanswered request was sent, and what its reply must report."""
+
+    sent: int = 0
+    answered: int = 0
     gap_s: float = 0.0
     received: bytes = b""
     error: str = ""
@@ -92,16 +103,24 @@ class Client:
         info = self.sock.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _TOTAL_RETRANS.stop)
         return int.from_bytes(info[_TOTAL_RETRANS], sys.byteorder)
 
-    def send(self, now: float) -> None:
-        request = self.dialect.request % (self.expected.requests + 1)
-        self.expected, self.sent_at = self.expected.with_request(request), now
+    def send(self, now: float) -> bool:
+        if len(self.in_flight) >= self.in_flight_max:
+            return False
+        request = self.next_request()
+        self.expected = self.expected.with_request(request)
+        self.in_flight.append((now, self.expected))
+        self.sent += 1
         if self.silent_since is None:
             self.silent_since = now
         with contextlib.suppress(OSError):  # `receive` will report the error
             self.sock.send(request)
+        return True
+
+    def next_request(self) -> bytes:
+        return self.dialect.request % (self.expected.requests + 1)
 
     def receive(self, now: float) -> bool:
-        """Read from the socket and return whether the reply is complete and correct.
+        """Read from the socket and return whether all requests have a correct reply.
 
         Sets `error` on failure.
         """
@@ -116,30 +135,39 @@ class Client:
             self.error = "the guest closed the connection"
             return False
         self.received += data
-        if not self.check_reply():
-            return False
-        self._update_gap(now)
-        self.round_trip_s = min(now - self.sent_at, 1.0)
-        self.silent_since = None
-        self.received = b""
-        self.answers += 1
-        return True
+        while self.in_flight and self.take_reply():
+            sent_at, _ = self.in_flight.popleft()
+            self._update_gap(now)
+            self.round_trip_s = min(now - sent_at, 1.0)
+            self.silent_since = self.in_flight[0][0] if self.in_flight else None
+            self.answered = self.sent - len(self.in_flight)
+            self.answers += 1
+        if self.received and not self.in_flight:
+            self.error = f"received {self.received[-80:]!r}, which matches no request"
+        return not self.in_flight and not self.error
 
-    def check_reply(self) -> bool:
-        """Return whether `received` is the whole reply. Sets `error` if it is a wrong one."""
+    def take_reply(self) -> bool:
+        """Remove a whole reply from `received`, if it has one. Sets `error` if it is wrong."""
+        head, end, rest = self.received.partition(self.dialect.end)
+        reply = head + end
+        _, expected = self.in_flight[0]
         try:
-            reported = self.dialect.parse_reply(self.received)
+            reported = self.dialect.parse_reply(reply)
         except ValueError:
             reported = ReceivedTotals()
         if reported is None:
             return False
-        if reported != self.expected:
-            self.error = f"received {self.received[-80:]!r}, expected {self.expected}"
-        return reported == self.expected
+        if reported != expected:
+            self.error = f"received {reply[-80:]!r}, expected {expected}"
+            return False
+        self.received = rest
+        return True
 
-    def on_timeout(self, now: float) -> None:
-        self._update_gap(now)
-        self.error = f"no reply for {self.timeout_s:g} s"
+    def keeps_waiting(self, now: float) -> bool:
+        if self.in_flight and now > self.in_flight[0][0] + self.timeout_s:
+            self._update_gap(now)
+            self.error = f"no reply for {self.timeout_s:g} s"
+        return bool(self.in_flight) and not self.error
 
     def reconnect(self, now: float) -> bool:
         """Work on a new connection without blocking. Return whether it is ready for a request."""
@@ -151,6 +179,7 @@ class Client:
             if _is_connected(self.sock):
                 self.connecting_since = None
                 self.expected = ReceivedTotals()
+                self.in_flight.clear()
                 self.received = b""
                 self.error = ""
                 return True
@@ -164,8 +193,8 @@ class Client:
         return False
 
     def _update_gap(self, now: float) -> None:
-        since = self.sent_at if self.silent_since is None else self.silent_since
-        self.gap_s = max(self.gap_s, now - since)
+        if self.silent_since is not None:
+            self.gap_s = max(self.gap_s, now - self.silent_since)
 
 
 def _is_connected(sock: socket.socket) -> bool:
@@ -190,6 +219,7 @@ class LoadResult:
     lost: int = 0
     outages: tuple[Outage, ...] = ()
     resets: tuple[tuple[Outage, str], ...] = ()
+    times: ResponseTimes = field(default_factory=ResponseTimes)
 
     def gap_s(self, quantile: float) -> float:
         """Return the given quantile of the clients' longest waits."""
@@ -205,7 +235,7 @@ def connect(address: str, port: int) -> socket.socket:
     while time.monotonic() < deadline_s:
         with contextlib.suppress(ConnectionRefusedError):
             return socket.create_connection((address, port), CONNECT_TIMEOUT_S)
-        time.sleep(THINK_TIME_S)
+        time.sleep(REQUEST_INTERVAL_S)
     return socket.create_connection((address, port), CONNECT_TIMEOUT_S)
 
 
@@ -246,47 +276,55 @@ def run_load(
     seconds: float,
     stop: threading.Event | None = None,
     *,
-    think_s: float = THINK_TIME_S,
+    interval_s: float = REQUEST_INTERVAL_S,
+    times: ResponseTimes | None = None,
 ) -> LoadResult:
     """Send requests for `seconds` or until `stop` is set, then wait for the outstanding replies."""
-    think_s = max(think_s, len(clients) / REQUESTS_PER_S_MAX)
+    interval_s = max(interval_s, len(clients) / REQUESTS_PER_S_MAX)
     with selectors.DefaultSelector() as selector:
-        return _Load(clients, selector, think_s).run(seconds, stop or threading.Event())
+        load = _Load(clients, selector, interval_s, times or ResponseTimes())
+        return load.run(seconds, stop or threading.Event())
 
 
 class _Load:
-    """One call of `run_load`. Until a client is done, it is either due or waiting."""
+    """One call of `run_load`. Until a client is done, it has one turn in each interval."""
 
     def __init__(
-        self, clients: Sequence[ServiceClient], selector: selectors.BaseSelector, think_s: float
+        self,
+        clients: Sequence[ServiceClient],
+        selector: selectors.BaseSelector,
+        interval_s: float,
+        times: ResponseTimes,
     ) -> None:
         self._clients = clients
         self._selector = selector
-        self._think_s = think_s
+        self._interval_s = interval_s
+        self._times = times
         self._numbers = itertools.count()
-        self._due: list[tuple[float, int, ServiceClient]] = []
-        self._waiting: dict[ServiceClient, None] = {}
-        """An ordered set, with the longest-waiting client first."""
-
+        self._turns: list[tuple[float, int, ServiceClient]] = []
+        self._schedules: dict[ServiceClient, Schedule] = {}
         self._errors = {client: client.error for client in clients if client.error}
-        self._outages = OutageLog(wall_s=time.time() - time.monotonic())
+        self._outages = OutageLog()
 
     def run(self, seconds: float, stop: threading.Event) -> LoadResult:
         clients = self._clients
+        for client in clients:
+            if not client.error:
+                self._selector.register(client.sock, selectors.EVENT_READ, client)
         started = self._now()
         for nth, client in enumerate(clients):
             if not client.error:
-                self._selector.register(client.sock, selectors.EVENT_READ, client)
-                self._schedule(client, started + self._think_s * nth / len(clients))
-        while self._due or self._waiting:
+                first_at = started + self._interval_s * nth / len(clients)
+                self._schedules[client] = Schedule(first_at, self._interval_s, self._times)
+                self._add_turn(client, first_at)
+        while self._turns:
+            sleep_s = min(self._turns[0][0] - self._now(), REQUEST_INTERVAL_S)
+            for key, _ in self._selector.select(sleep_s):
+                self._receive(key.data, self._now())
             now = self._now()
             is_over = now >= started + seconds or stop.is_set()
-            while self._due and self._due[0][0] <= now:
-                self._take_turn(heapq.heappop(self._due)[2], now, is_over=is_over)
-            self._time_out(now)
-            sleep_s = max(0.0, self._due[0][0] - now) if self._due else math.inf
-            for key, _ in self._selector.select(min(sleep_s, THINK_TIME_S)):
-                self._receive(key.data, self._now())
+            while self._turns and self._turns[0][0] <= now:
+                self._take_turn(heapq.heappop(self._turns)[2], now, is_over=is_over)
         return LoadResult(
             answers=sum(client.answers for client in clients),
             gaps_s=tuple(sorted(client.gap_s for client in clients)),
@@ -294,55 +332,54 @@ class _Load:
             lost=sum(client.lost for client in clients),
             outages=tuple(self._outages.outages),
             resets=tuple(self._outages.resets),
+            times=self._times,
         )
 
     def _now(self) -> float:
-        now = time.monotonic()
+        now = steady_time()
         self._outages.tick(now)
         return now
 
-    def _schedule(self, client: ServiceClient, at: float) -> None:
-        heapq.heappush(self._due, (at, next(self._numbers), client))
+    def _add_turn(self, client: ServiceClient, at: float) -> None:
+        heapq.heappush(self._turns, (at, next(self._numbers), client))
 
     def _take_turn(self, client: ServiceClient, now: float, *, is_over: bool) -> None:
         """Send the client's next request, reconnect it, or let it end."""
+        schedule = self._schedules[client]
+        is_waiting = False
+        if not client.error:
+            is_waiting = client.keeps_waiting(now)
+            self._note_error(client)
+        next_at = now + self._interval_s if is_over else schedule.advance(now)
         since = client.silent_since
         # A request that was lost with its connection is outstanding until its timeout.
         is_wanted = not is_over or (since is not None and now < since + client.timeout_s)
+        should_send = not is_over
         if client.error and is_wanted and isinstance(client, Client) and client.peer is not None:
-            if not client.reconnect(now):
-                self._schedule(client, now + self._think_s)
-                return
-            self._selector.register(client.sock, selectors.EVENT_READ, client)
-        elif client.error or is_over:
+            should_send = client.reconnect(now)
+            if should_send:
+                self._selector.register(client.sock, selectors.EVENT_READ, client)
+        elif client.error or (is_over and not is_waiting):
             if since is not None:
                 self._outages.add(since, now, has_ended=False)
+            schedule.finish(now)
             return
-        client.send(now)
-        self._waiting[client] = None
-
-    def _time_out(self, now: float) -> None:
-        while self._waiting:
-            client = next(iter(self._waiting))
-            if now <= client.sent_at + client.timeout_s:
-                return
-            client.on_timeout(now)
-            self._end_wait(client, now)
+        if should_send and client.send(now):
+            schedule.on_sent(client.sent, now)
+        self._add_turn(client, next_at)
 
     def _receive(self, client: ServiceClient, now: float) -> None:
         since = client.silent_since
-        is_answered = client.receive(now)
-        if since is not None and client.silent_since is None:
-            self._outages.add(since, now)
+        answers = client.answers
+        client.receive(now)
+        if client.answers > answers:
+            self._schedules[client].on_answered(client.answered, now)
+            self._outages.add(since or now, now)
         if client.error:
             self._outages.add_reset(since or now, now, client.error)
-        if is_answered or client.error:
-            self._end_wait(client, now + self._think_s)
+        self._note_error(client)
 
-    def _end_wait(self, client: ServiceClient, due: float) -> None:
+    def _note_error(self, client: ServiceClient) -> None:
         if client.error:
             self._errors.setdefault(client, client.error)
             self._selector.unregister(client.sock)
-        if client in self._waiting:
-            del self._waiting[client]
-            self._schedule(client, due)

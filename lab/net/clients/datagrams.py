@@ -1,14 +1,11 @@
-"""The UDP client of a `service` guest.
-
-Datagrams may be lost, so it sends another after a timeout.
-"""
+"""The UDP client of a `service` guest. A lost datagram is counted, and is no error."""
 
 import contextlib
 import re
 import socket
 from dataclasses import dataclass
 
-RETRY_INTERVAL_S = 0.05
+REPLY_TIMEOUT_S = 0.05
 _ANSWER = re.compile(rb"[0-9]+ datagram ([0-9]+) of this client")
 
 
@@ -17,8 +14,9 @@ class DatagramClient:
     """Counts datagrams sent and answered, and tracks the longest time without a reply."""
 
     sock: socket.socket
-    timeout_s: float = RETRY_INTERVAL_S
+    timeout_s: float = REPLY_TIMEOUT_S
     sent: int = 0
+    answered: int = 0
     answers: int = 0
     sent_at: float = 0.0
     silent_since: float | None = None
@@ -29,12 +27,13 @@ class DatagramClient:
     def lost(self) -> int:
         return self.sent - self.answers
 
-    def send(self, now: float) -> None:
+    def send(self, now: float) -> bool:
         self.sent, self.sent_at = self.sent + 1, now
         if self.silent_since is None:
             self.silent_since = now
         with contextlib.suppress(OSError):  # counts as lost
             self.sock.send(b"datagram %d of this client" % self.sent)
+        return True
 
     def receive(self, now: float) -> bool:
         """Read one reply.
@@ -51,10 +50,12 @@ class DatagramClient:
             return False
         self._update_gap(now)
         self.silent_since, self.answers = None, self.answers + 1
+        self.answered = max(self.answered, int(match[1]))
         return int(match[1]) == self.sent
 
-    def on_timeout(self, now: float) -> None:
+    def keeps_waiting(self, now: float) -> bool:
         self._update_gap(now)
+        return self.answered < self.sent and now <= self.sent_at + self.timeout_s
 
     def _update_gap(self, now: float) -> None:
         if self.silent_since is not None:

@@ -13,7 +13,7 @@ TICK_MAX_S = 0.05
 
 @dataclass(frozen=True, slots=True)
 class Outage:
-    """The longest wait of any client in one incident. `at_s` is wall-clock time."""
+    """The longest wait of any client in one incident. `at_s` is steady time."""
 
     at_s: float
     length_s: float
@@ -21,14 +21,13 @@ class Outage:
 
 
 class OutageLog:
-    """Collects long waits. `wall_s` is the offset from the caller's clock to wall-clock time."""
+    """Collects long waits."""
 
-    def __init__(self, wall_s: float) -> None:
+    def __init__(self) -> None:
         self.outages: list[Outage] = []
         self.resets: deque[tuple[Outage, str]] = deque(maxlen=OUTAGES_MAX)
         """The waits that ended with the loss of a connection, each with the error."""
 
-        self._wall_s = wall_s
         self._ticked_s: float | None = None
         self._absences: deque[tuple[float, float]] = deque(maxlen=OUTAGES_MAX)
 
@@ -39,7 +38,7 @@ class OutageLog:
         self._ticked_s = now
 
     def add_reset(self, since: float, now: float, error: str) -> None:
-        wait = Outage(since + self._wall_s, now - since)
+        wait = Outage(since, now - since)
         is_retry = bool(self.resets) and self.resets[-1][0].at_s == wait.at_s
         if not is_retry:
             self.resets.append((wait, error))
@@ -51,7 +50,7 @@ class OutageLog:
         absent_s = sum(end - max(start, since) for start, end in self._absences if end > since)
         if now - since - absent_s <= OUTAGE_MIN_S:
             return
-        outage = Outage(since + self._wall_s, now - since, has_ended)
+        outage = Outage(since, now - since, has_ended)
         if self.outages and _is_same_incident(self.outages[-1], outage):
             other = self.outages.pop()
             longest = max(outage, other, key=lambda each: each.length_s)

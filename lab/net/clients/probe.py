@@ -28,16 +28,17 @@ REPLY_TIMEOUT_S = 60.0
 class RedisClient(Client):
     """Has a Linux guest's Redis echo a number."""
 
-    def send(self, now: float) -> None:
-        self.sent_at = now
-        with contextlib.suppress(OSError):  # `receive` will report the error
-            self.sock.send(b"ECHO %d\r\n" % self.answers)
+    def next_request(self) -> bytes:
+        return b"ECHO %d\r\n" % self.answers
 
-    def check_reply(self) -> bool:
+    def take_reply(self) -> bool:
         expected = b"$%d\r\n%d\r\n" % (len(str(self.answers)), self.answers)
         if not expected.startswith(self.received):
             self.error = f"received {self.received[-80:]!r}, expected {expected!r}"
-        return self.received == expected
+        if self.received != expected:
+            return False
+        self.received = b""
+        return True
 
 
 def exchanges(address: str, port: int) -> Iterator[tuple[float, bool, str]]:
@@ -56,8 +57,7 @@ def exchanges(address: str, port: int) -> Iterator[tuple[float, bool, str]]:
                 select.select([sock], [], [], SAMPLE_S / 2)
                 now = time.monotonic()
                 is_answered = client.receive(now)
-                if not is_answered and now > client.sent_at + client.timeout_s:
-                    client.on_timeout(now)
+                client.keeps_waiting(now)  # sets the error after the timeout
                 yield now - since, is_answered, client.error if client.answers else ""
                 if is_answered:
                     time.sleep(THINK_TIME_S)

@@ -94,7 +94,7 @@ class JudgedRun:
         return not self.failures and not self.stuck
 
     def _new_clients(self) -> LiveClients:
-        return LiveClients(self._cluster, think_s=CLIENT_INTERVAL_S, connections=1)
+        return LiveClients(self._cluster, interval_s=CLIENT_INTERVAL_S, connections=1)
 
     async def aclose(self) -> None:
         for monitor in self._monitors:

@@ -75,4 +75,5 @@ async def test_clients_wait_through_a_failover(lab):
     assert restart.node == "node3"
     assert clients.dropped == 3
     assert clients.longest_wait_s > restart.length_s / 2
+    assert clients.response_p99_s > restart.length_s / 2
     assert await caused(lab, "web", "node-down", "client-outage")

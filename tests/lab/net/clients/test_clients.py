@@ -1,3 +1,4 @@
+import contextlib
 import select
 import socket
 import threading
@@ -23,10 +24,12 @@ def answered(
 
     def serve() -> None:
         received, lines = b"", 0
-        with theirs:
-            while line := theirs.recv(4096):
-                received, lines = received + line, lines + 1
-                theirs.send(answer(lines, received))
+        with theirs, theirs.makefile("rb") as reader, contextlib.suppress(ConnectionError):
+            for line in reader:
+                received += line
+                if words is LINES or line == b"\r\n":
+                    lines += 1
+                    theirs.send(answer(lines, received))
 
     thread = threading.Thread(target=serve)
     thread.start()
@@ -143,3 +146,31 @@ def test_load_ends_with_one_error_if_the_guest_never_returns() -> None:
     close(clients)
     assert seen.errors == ("no reply for 0.1 s",)
     assert not any(outage.has_ended for outage in seen.outages)
+
+
+def test_requests_are_sent_while_earlier_ones_wait() -> None:
+    held = []
+    enough = threading.Event()
+
+    def after_the_tenth(lines, received):
+        held.append(right(lines, received))
+        if lines < 10:
+            return b""
+        enough.set()
+        return b"".join(held) if lines == 10 else held[-1]
+
+    clients, thread = answered(after_the_tenth)
+    seen = run_load(clients, 60.0, enough)
+    close(clients)
+    thread.join()
+    assert seen.errors == ()
+    assert seen.answers >= 10
+    assert seen.times.quantile_s(1.0) >= 0.08
+
+
+def test_duplicated_reply_is_an_error() -> None:
+    clients, thread = answered(lambda lines, received: right(lines, received) * 2)
+    seen = run_load(clients, 60.0)
+    close(clients)
+    thread.join()
+    assert len(seen.errors) == 1
