@@ -32,6 +32,7 @@ from lab.errors import LabError
 from lab.home import LabRecord
 from lab.net.clients.access import VmAccess, find_access
 from lab.net.vmswitch.config import container_folder
+from lab.process.clock import to_timestamp
 from protocol.units import plural
 
 if TYPE_CHECKING:
@@ -86,6 +87,8 @@ def client(
         )
     note = progress_printer(as_json)
     result = run(run_clients(record, find_api(name), vm, connections, seconds, protocol, note))
+    for outage in result["outages"]:
+        outage["at_s"] = to_timestamp(outage["at_s"])
     if as_json:
         print_json(result)
     else:

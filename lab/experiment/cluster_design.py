@@ -17,7 +17,7 @@ from lab.topology.parts import check_property
 from lab.topology.topology import Topology
 from protocol.units import exact_size, plural
 from protocol.windows.personalities import Personality
-from protocol.workload import DISK_WORKLOADS, parse_workload
+from protocol.workload import parse_workload, uses_disk
 
 Problem = tuple[str, str]
 """A setting, and what is wrong with it."""
@@ -101,8 +101,11 @@ def _results_of(case: Case) -> list[str]:
     else:
         results = ["total_s", "outage_s"]
     felt = ["client_wait_s"] if settings.clients else []
-    if parse_workload(case.workload).name in DISK_WORKLOADS:
-        felt = ["disk_stall_s", "disk_bytes_per_s"]
+    workload = parse_workload(case.workload)
+    if settings.clients and workload.others:
+        felt.append("response_p99_s")
+    if uses_disk(workload):
+        felt += ["disk_stall_s", "disk_bytes_per_s"]
     only_waits = settings.action.operation == actions.NONE and not settings.action.fails_source
     return [*felt, *results] if only_waits else [*results, *felt]
 
@@ -125,7 +128,7 @@ def find_unusable(case: Case, stated: Collection[str]) -> Iterator[Problem]:
     if settings.redirected and not settings.disk:
         yield "redirected", "the VMs have no disk: add one, such as disk: 64MiB"
     if settings.clients and not case.serves_clients:
-        yield "clients", "only the workload service answers clients: remove one of the two"
+        yield "clients", "only the workload service answers clients: add it, as in service+uniform"
     if action.fault == "kill-guest" and case.workload == "idle":
         yield "workload", "an idle guest has no process to kill: choose another workload"
 

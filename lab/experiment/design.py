@@ -37,7 +37,14 @@ from protocol.migration_options import MigrationOptions
 from protocol.names import Fill, VmSpec
 from protocol.traces.io.files import load_trace_for
 from protocol.units import exact_bit_rate, exact_size, parse_rate, parse_seconds, parse_size
-from protocol.workload import DISK_WORKLOADS, check_workload_disks, parse_workload, resolve_trace
+from protocol.workload import (
+    check_combined_memory,
+    check_workload_disks,
+    find_unused_option,
+    parse_workload,
+    resolve_trace,
+    uses_disk,
+)
 
 BUILTIN = Path(__file__).with_name("builtin")
 CASES_MAX, REPEATS_MAX = 1000, 1000
@@ -61,6 +68,7 @@ COLUMNS = (
     *("client_wait_s", "dropped_connections"),
     *("disk_bytes_per_s", "disk_latency_s", "disk_stall_s", "unobserved"),
     *("operation_outcome", "restarts", "fallback", "no_effect", "dirty_tracker"),
+    *("response_p50_s", "response_p99_s", "requests"),
 )
 _CHOICES = ("fill", "compress", "marking", "verify", "qemu")
 _COUNTS_AND_FLAGS = ("streams", "level", "kept", "checksum", "encrypt", "stripe")
@@ -596,8 +604,13 @@ def _check_guest(
     with _at(given["workload"][1]):
         if workload.set_bytes > size:
             raise ValueError(f"the set exceeds the VM's {exact_size(size)}: use a smaller set")
-        if workload.name in DISK_WORKLOADS and not case.settings.disk:
-            raise ValueError(f"{workload.name} needs a disk: add one, such as disk: 64MiB")
+        if problem := check_combined_memory(workload, case.used_bytes):
+            raise ValueError(problem)
+        if problem := find_unused_option(workload):
+            raise ValueError(problem)
+        if uses_disk(workload) and not case.settings.disk:
+            name = workload.parts[-1].name
+            raise ValueError(f"{name} needs a disk: add one, such as disk: 64MiB")
         if problem := check_workload_disks(workload, tuple(case.settings.disk_sizes)):
             raise ValueError(problem)
         if case.serves_clients and case.cluster is None:

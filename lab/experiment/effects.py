@@ -23,6 +23,7 @@ from lab.experiment.runs import Run, as_fallen_back
 from protocol.api.attempts import Attempt
 from protocol.names import Step
 from protocol.units import exact_size, format_rate, plural
+from protocol.workload import find_unused_option, parse_workload
 
 if TYPE_CHECKING:
     from lab.experiment.testbed import Case
@@ -152,6 +153,8 @@ def _unused_networks(
 def _unused_conditions(case: "Case", run: Run, records: Sequence[Attempt]) -> Iterator[Unused]:
     settings = case.settings
     action = settings.action
+    if unused := find_unused_option(parse_workload(case.workload), settings.disk_sizes):
+        yield "workload", unused
     if case.conditions.competing_network and not case.conditions.competing_traffic:
         yield "competing_network", "there was no competing_traffic"
     if run.get("competing_share") == 0:

@@ -14,6 +14,7 @@ from lab.experiment.findings import (
     ratio_text,
     warnings,
 )
+from lab.experiment.response_plot import response_sections
 from lab.experiment.runs import (
     RESULTS,
     Run,
@@ -35,7 +36,8 @@ IN_BRIEF_TABLE = ("copy_s", "prepare_s", "blackout_s", "lost_work_s", "total_s",
 IN_TABLE = (*IN_BRIEF_TABLE, "pages", "rounds", "competing_share")
 IN_CLUSTER_TABLE = (
     *("total_s", "copy_s", "outage_s", "detection_s", "recovery_s", "blackout_s"),
-    *("client_wait_s", "dropped_connections", "disk_bytes_per_s", "disk_latency_s", "disk_stall_s"),
+    *("response_p50_s", "response_p99_s", "client_wait_s", "dropped_connections"),
+    *("disk_bytes_per_s", "disk_latency_s", "disk_stall_s"),
 )
 BRIEF_COLUMNS_MAX = 4
 AXIS_UNITS = {
@@ -64,6 +66,7 @@ def as_html(
         picture = (chart, "" if predict else caption)
         sections.append(Section(title[0].upper() + title[1:], "", pictures=[picture]))
     sections += [
+        *response_sections([case.name for case in experiment.cases], runs),
         Section("All cases", "", [summary(experiment, runs)]),
         Section("Conditions", "", [conditions(experiment)]),
     ]

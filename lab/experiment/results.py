@@ -47,6 +47,13 @@ def write_results(
     _write_csv(folder / "migrations.csv", _columns(names), data["migrations"])
     rounds = (run | factors[run["case"]] | row for run in runs for row in run.get("each_round", ()))
     _write_csv(folder / "rounds.csv", [*COLUMNS[:2], *names, *Round.__annotations__], rounds)
+    if served := [run for run in runs if run.get("timeline")]:
+        responses = (
+            {"case": run["case"], "repeat": run["repeat"], "due_s": due_s, "response_s": wait_s}
+            for run in served
+            for due_s, wait_s in run["timeline"]["responses"]
+        )
+        _write_csv(folder / "responses.csv", [*COLUMNS[:2], "due_s", "response_s"], responses)
     (folder / "experiment.json").write_text(json.dumps(data, indent=2))
     machines = "\n".join(start["machine"] for start in starts)
     versions = ", ".join(dict.fromkeys(" ".join(v) for s in starts for v in s["versions"].items()))

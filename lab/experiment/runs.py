@@ -56,6 +56,8 @@ RESULTS = {
     "detection_s": Result("detection", "detection time", "s"),
     "recovery_s": Result("recovery", "recovery time", "s"),
     "client_wait_s": Result("clients' wait", "clients' longest wait", "ms", 1e3),
+    "response_p50_s": Result("median response", "median response time", "ms", 1e3),
+    "response_p99_s": Result("p99 response", "response time's 99th percentile", "ms", 1e3),
     "dropped_connections": Result("dropped", "number of dropped connections"),
     "disk_bytes_per_s": Result(
         "disk throughput", "disks' write throughput", "MB/s", 1e-6, is_cost=False

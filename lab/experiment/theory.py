@@ -77,6 +77,8 @@ def expected_copy_s(case: Case, rate_bytes_per_s: float | None) -> float | None:
     if case.fill != "random" or case.policy != "2008r2" or request.kept or request.delta:
         return None
     workload = parse_workload(case.workload)
+    if workload.others:
+        return None
     if workload.name in ("idle", "service"):  # which writes a few pages
         return case.used_bytes / rate_bytes_per_s
     is_uniform = workload.name == "uniform" and 0 < workload.set_bytes <= case.used_bytes

@@ -3,19 +3,22 @@
 import asyncio
 import contextlib
 import statistics
-import time
 from collections.abc import AsyncIterator, Collection, Sequence
 from dataclasses import dataclass, field
 
 from lab.checker import disruptions
 from lab.checker.disruptions import Disruption
 from lab.checker.record import Access, Line, Record
+from lab.cluster import Cluster
 from lab.errors import LabError
+from lab.experiment.response_plot import create_timeline
 from lab.experiment.runs import Run
 from lab.experiment.testbed import Case, Testbed
+from lab.process.clock import steady_time
 from lab.recording.background import recording_guests
 from lab.recording.clients import LiveClients
-from protocol.workload import DISK_WORKLOADS, block_bytes, parse_workload
+from protocol.api.attempts import Attempt
+from protocol.workload import block_bytes, parse_workload, uses_disk
 
 MARGIN_S = 0.5
 """The guests and their clients run for this long before and after the action."""
@@ -55,11 +58,13 @@ async def watching(testbed: Testbed, case: Case) -> AsyncIterator[Watch]:
             raise LabError(f"The clients could not connect: {error}.") from error
         await clients.wait_for_replies(START_TIMEOUT_S)
         await asyncio.sleep(MARGIN_S)
-        began_at = time.time()
+        began_at = steady_time()
+        clients.set_period(began_at)
         yield watch
         await clients.wait_for_replies(testbed.timeout_s)
-        await asyncio.sleep(max(MARGIN_S, began_at + case.settings.duration - time.time()))
-        ended_at = time.time()
+        clients.set_period(began_at, max(steady_time(), began_at + case.settings.duration))
+        await asyncio.sleep(max(MARGIN_S, began_at + case.settings.duration - steady_time()))
+        ended_at = steady_time()
         outages = await clients.disruptions()
         if case.settings.clients:
             watch.results["client_wait_s"] = await clients.finish()
@@ -71,6 +76,23 @@ async def watching(testbed: Testbed, case: Case) -> AsyncIterator[Watch]:
         if each.vm in testbed.vms and each.until_s >= began_at
     ]
     watch.results |= sum_up(record, watch.account, case, testbed.vms, (began_at, ended_at))
+    if case.settings.clients:
+        times = await clients.response_times()
+        records = []
+        if case.settings.action.migrates_live:
+            records = await _migrations_since(cluster, testbed.vms, began_at - MARGIN_S)
+        watch.results |= {
+            "response_p50_s": times.quantile_s(0.5),
+            "response_p99_s": times.quantile_s(0.99),
+            "requests": times.count,
+            "timeline": create_timeline(began_at, times.series(), records, watch.account),
+        }
+
+
+async def _migrations_since(cluster: Cluster, vms: Collection[str], since: float) -> list[Attempt]:
+    """Return the VMs' live migrations, with their timestamps in this process's steady time."""
+    rows = [row for vm in vms for row in await cluster.api.attempts(vm=vm)]
+    return [row for row in await cluster.in_own_time(rows) if row["asked_at"] >= since]
 
 
 def _felt_s(stall: Disruption, account: Sequence[Disruption]) -> float:
@@ -103,7 +125,7 @@ def sum_up(
         results["still_down"] = len(still_down)
         results["unobserved"] = "an outage had not ended"
     workload = parse_workload(case.workload)
-    if workload.name not in DISK_WORKLOADS:
+    if not uses_disk(workload):
         return results
     began_at, ended_at = period
     accesses = [access for access in record.lines_of(Access) if access.vm in vms]

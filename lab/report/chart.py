@@ -38,6 +38,9 @@ class Series:
     bars: Sequence[tuple[float, float, float]] = ()
     """Horizontal bars, as y, first x and last x."""
 
+    bands: Sequence[tuple[float, float]] = ()
+    """Shaded parts of the x axis, as first and last x."""
+
     def coordinates(self) -> list[tuple[float, float]]:
         return [
             *self.points,
@@ -66,7 +69,8 @@ class _Scale:
 def draw(series: Sequence[Series], x_axis: Axis, y_axis: Axis) -> str:
     """Return the chart's markup, with all text escaped."""
     coordinates = [point for drawn in series for point in drawn.coordinates()]
-    x_scale = _scale(x_axis, [x for x, _ in coordinates])
+    band_ends = [x for drawn in series for band in drawn.bands for x in band]
+    x_scale = _scale(x_axis, [*(x for x, _ in coordinates), *band_ends])
     y_scale = _scale(y_axis, [y for _, y in coordinates])
     legend = [drawn for drawn in series if drawn.name]
     left = 3 * MARGIN + _width(list(y_scale.ticks.values()))
