@@ -78,6 +78,7 @@ class VmProxy:
                 self._logged_problem = problem
             raise
         self._logged_problem = ""
+        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         return await asyncio.open_connection(sock=sock)
 
     def _connect_blocking(self, port: int) -> socket.socket:

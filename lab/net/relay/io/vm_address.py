@@ -141,6 +141,9 @@ class VmAddress:
             opened.enter_context(datagrams).bind((self._address, client_port(ECHO_PORT)))
             opened.pop_all()
         for port, sock in listeners.items():
+            # Connections inherit this. Without it, a client that pipelines requests gets each reply
+            # only with its next request.
+            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             factory = self._gate.guard(partial(self._link, port))
             serving = loop.create_server(factory, sock=sock, backlog=BACKLOG)
             self._servers.append(loop.create_task(serving))

@@ -1,12 +1,14 @@
 """Real clients of a real guest whose network adapter is attached to a relay."""
 
 import asyncio
+import contextlib
 import socket
 import threading
 import zlib
 from collections.abc import AsyncIterator
 
 import numpy as np
+import psutil
 import pytest
 
 from agent.guests.service import ConnectionPages, Service
@@ -69,6 +71,12 @@ class Guest:
 
 @pytest.fixture
 async def guest() -> AsyncIterator[Guest]:
+    async with relayed_guest() as running:
+        yield running
+
+
+@contextlib.asynccontextmanager
+async def relayed_guest() -> AsyncIterator[Guest]:
     ports = VmPorts(VmNetwork(SUBNET, SWITCH, SWITCH, PORT))
     await ports.open()
     guest = Guest()
@@ -105,6 +113,23 @@ async def test_data_beyond_the_window_sent_during_blackout_is_delivered(guest: G
     assert answer == b"2 %d %08x\n" % (len(whole), zlib.crc32(whole))
     assert end == b""
     writer.close()
+
+
+def test_replies_do_not_wait_for_the_clients_acknowledgement() -> None:
+    async def has_no_delay() -> int:
+        async with relayed_guest():
+            reader, writer = await connected()
+            writer.write(b"one\n")
+            await reader.readline()
+            client = writer.get_extra_info("sockname")
+            (fd,) = [each.fd for each in psutil.Process().net_connections() if each.raddr == client]
+            writer.close()
+            with socket.fromfd(fd, socket.AF_INET, socket.SOCK_STREAM) as relays_end:
+                return relays_end.getsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY)
+
+    # This is the relay's loop. uvloop would set the option by itself.
+    with asyncio.Runner(loop_factory=asyncio.SelectorEventLoop) as runner:
+        assert runner.run(has_no_delay())
 
 
 async def test_http_and_udp_are_forwarded(guest: Guest) -> None:
