@@ -27,6 +27,9 @@ class VmClient:
         self.problem = ""
         """Why the client has ended; empty while the client runs."""
 
+        self._has_clock_stepped = False
+        self._events_after = 0
+        self._attempts_after = 0
         self.attempts_path = f"/attempts?{urlencode({'vm': vm})}"
         self.task = asyncio.create_task(self._collect(source))
 
@@ -34,6 +37,10 @@ class VmClient:
         try:
             async with contextlib.aclosing(source):
                 async for sample in source:
+                    if self.samples and sample.at < self.samples[-1].at:
+                        # The wall clock has stepped back, so its times will occur again.
+                        self.samples.clear()
+                        self._has_clock_stepped = True
                     self.samples.append(sample)
                     del self.samples[:-SAMPLES_MAX]
         except CliError as error:
@@ -48,8 +55,16 @@ class VmClient:
         for attempt in listed:
             if attempt["ended_at"] is not None or attempt["attempt"] not in attempts:
                 attempts[attempt["attempt"]] = attempt
-        events = (event for event in state.events if event["vm"] == self.vm)
-        return interruptions(self.samples, events, attempts.values())
+        events = [event for event in state.events if event["vm"] == self.vm]
+        if self._has_clock_stepped:
+            self._has_clock_stepped = False
+            self._events_after = events[-1]["index"] if events else 0
+            self._attempts_after = max(attempts, default=0)
+        return interruptions(
+            self.samples,
+            (event for event in events if event["index"] > self._events_after),
+            (row for number, row in attempts.items() if number > self._attempts_after),
+        )
 
 
 class Clients:

@@ -4,6 +4,8 @@ import pytest
 
 from console.live import client_strip
 from console.live.client_gaps import FAILOVER, LIVE, OTHER, QUICK, Sample, interruptions
+from console.live.clients import VmClient
+from console.model.state import ClusterState
 from tests.console.pictures.api_data import text_of
 from tests.support.parsed_html import MARKUP, ParsedHtml
 
@@ -89,3 +91,17 @@ def test_markup_in_names_and_errors_is_escaped():
         return ParsedHtml(client_strip.comparison(gaps))
 
     assert drawn(MARKUP).structure == drawn("x").structure
+
+
+async def test_chart_starts_anew_after_the_clock_has_stepped_back():
+    async def samples():
+        for sample in (*measured(5, (2.51, 2.53, "")), *measured(4)):
+            yield sample
+
+    state = ClusterState()
+    state.attempts[1] = attempt(2.0, 2.6, vm="web")
+    client = VmClient("web", samples())
+    await client.task
+
+    assert client.samples == measured(4)
+    assert client.interruptions(state) == []
