@@ -14,6 +14,7 @@ import math
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
+from agent.guests.workloads import rate_bytes_per_s
 from agent.memory.io.dirty_tracker import KERNEL
 from coordinator.migration.io.forecast_schemas import EstimateBody
 from coordinator.migration.link_estimate import STRIPE_BYTES
@@ -30,6 +31,10 @@ if TYPE_CHECKING:
 
 Unused = tuple[str, str]
 """A setting, and why it did not take effect."""
+
+WRITE_RATE_SHARE_MIN = 0.8
+WRITE_RATE_SLACK_BYTES_PER_S = 64 << 10
+"""A slow guest writes too few pages in a short migration for an exact rate."""
 
 _PROPERTY_BY_OPTION = {
     "compress": "MigrationCompression",
@@ -51,6 +56,7 @@ def checked(case: "Case", run: Run, records: Sequence[Attempt], networks: Sequen
     no_effect = unused_options(case, records)
     no_effect |= _unused_networks(case, records, networks)
     no_effect |= _unused_conditions(case, run, records)
+    no_effect |= missed_write_rate(case, run.get("guest_bytes_per_s"), records)
     return {"outcome": "completed", "reason": "", **run, "no_effect": no_effect}
 
 
@@ -74,6 +80,24 @@ def unused_options(case: "Case", records: Sequence[Attempt]) -> dict[str, str]:
     }
 
 
+def missed_write_rate(
+    case: "Case", bytes_per_s: float | None, records: Sequence[Attempt]
+) -> dict[str, str]:
+    """Say so if the guest wrote much more slowly than its workload asks, without a throttle."""
+    if bytes_per_s is None or _was_throttled(records):
+        return {}
+    parts = parse_workload(case.workload).parts
+    wanted = sum(rate_bytes_per_s(part) for part in parts if part.name != "service")
+    if bytes_per_s + WRITE_RATE_SLACK_BYTES_PER_S >= WRITE_RATE_SHARE_MIN * wanted:
+        return {}
+    share = f"{100 * WRITE_RATE_SHARE_MIN:.0f} %"
+    return {"workload": f"the guest wrote at less than {share} of its rate (see guest_bytes_per_s)"}
+
+
+def _was_throttled(records: Sequence[Attempt]) -> bool:
+    return any(row["throttle"] for record in records for row in record["rounds"])
+
+
 def unused_in_forecast(case: "Case", tracker: str) -> dict[str, str]:
     stated = [*case.options, *(["verify"] if case.verify != "off" else [])]
     ignored = [key for key in stated if key == "verify" or key not in EstimateBody.model_fields]
@@ -91,8 +115,7 @@ def _unused_policy(case: "Case", records: Sequence[Attempt]) -> Iterator[Unused]
     policy = _policy_name(case)
     if policy == "post-copy" and not any(Step.PULL.value in each["steps"] for each in records):
         yield "policy", "no page was left for post-copy"
-    was_throttled = any(row["throttle"] for record in records for row in record["rounds"])
-    if policy == "auto-converge" and not was_throttled:
+    if policy == "auto-converge" and not _was_throttled(records):
         yield "policy", "the guest never had to be throttled"
     if policy == "clark":
         yield "downtime", "the policy clark has no downtime target"

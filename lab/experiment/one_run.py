@@ -137,6 +137,7 @@ async def _measure_migration(testbed: Testbed, case: Case, links: dict[str, Netw
         "cpu_s": run.cpu_s if testbed.is_own else None,
         "rounds": len(run.rounds),
         "pages": sum(row["pages"] - row["kept_pages"] for row in run.rounds),
+        "guest_bytes_per_s": run.guest_bytes_per_s,
         "competing_share": competing_share,
         "theory_s": theory.expected_copy_s(case, rate),
         "bottleneck": theory.bottleneck(

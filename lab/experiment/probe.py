@@ -26,6 +26,7 @@ A memory sample takes 0.5 ms of CPU, which can delay a paused guest.
 """
 
 POPULATED_SHARE = 0.999
+RATE_PERIOD_MIN_S = 0.2
 
 
 @dataclass(slots=True)
@@ -47,6 +48,7 @@ class AgentSamples:
     """The time of the guest's last observed write."""
 
     first_wrote_at: float | None = None
+    first_written: int = 0
     seen_at: float = 0.0
     """When the probe saw the guest's last write."""
 
@@ -123,6 +125,15 @@ class Probe:
         return self._samples[self.target].first_seen_at - self._samples[self.source].seen_at
 
     @property
+    def guest_bytes_per_s(self) -> float | None:
+        """How fast the guest wrote on the source, if it was seen for long enough."""
+        source = self._samples[self.source]
+        seconds = source.wrote_at - (source.first_wrote_at or 0.0)
+        if seconds < RATE_PERIOD_MIN_S:
+            return None
+        return (source.written - source.first_written) / seconds
+
+    @property
     def over_bytes(self) -> Mapping[str, int]:
         source, target = self._samples[self.source], self._samples[self.target]
         return {
@@ -182,6 +193,7 @@ class Probe:
                 continue
             samples.written, samples.wrote_at = written, written_at(samples.control)
             samples.first_wrote_at = samples.first_wrote_at or samples.wrote_at
+            samples.first_written = samples.first_written or written
             samples.seen_at = boottime()
             samples.first_seen_at = samples.first_seen_at or samples.seen_at
 

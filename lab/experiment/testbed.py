@@ -17,7 +17,7 @@ from lab.errors import LabError
 from lab.experiment.actions import QUICK_MIGRATION
 from lab.experiment.cluster_settings import ClusterSettings
 from lab.experiment.conditions import USUAL, Conditions
-from lab.experiment.effects import unused_options
+from lab.experiment.effects import missed_write_rate, unused_options
 from lab.experiment.flush_latency import measure_flush_s
 from lab.experiment.probe import Probe
 from lab.experiment.runs import FELL_BACK
@@ -155,6 +155,7 @@ class Measurement:
     observed_gap_s: float | None = None
     copy_s: float = 0.0
     lost_work_s: float | None = None
+    guest_bytes_per_s: float | None = None
     dirty_tracker: str = ""
     no_effect: dict[str, str] = field(default_factory=dict)
 
@@ -371,7 +372,8 @@ class Testbed:
             run,
             flush_s=measure_flush_s(cluster.lab.state_dir),
             dirty_tracker=tracker,
-            no_effect=unused_options(case, [record]),
+            no_effect=unused_options(case, [record])
+            | missed_write_rate(case, run.guest_bytes_per_s, [record]),
         )
 
     async def dirty_tracker(self) -> str:
@@ -415,6 +417,7 @@ class Testbed:
             lost_work_s=migration_times.lost_work_s(record),
             gap_s=probe.gap_s if self.is_own else None,
             observed_gap_s=probe.observed_gap_s if self.is_own else None,
+            guest_bytes_per_s=probe.guest_bytes_per_s if self.is_own else None,
             stolen_share=cpu_times().stolen_since(before),
             parts=record["blackout"],
             over_bytes=dict(probe.over_bytes) if self.is_own else {},

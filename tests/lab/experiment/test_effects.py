@@ -7,7 +7,7 @@ import pytest
 
 from lab.errors import LabError
 from lab.experiment.comparison import Comparison, compare
-from lab.experiment.effects import checked, unused_in_forecast
+from lab.experiment.effects import checked, missed_write_rate, unused_in_forecast
 from lab.experiment.findings import answers, headline
 from lab.experiment.report import draw_plot, gaps, summary
 from lab.experiment.results import write_results
@@ -223,3 +223,13 @@ def test_compare_lists_the_features_in_which_the_machines_differ(tmp_path):
 
     assert "dirty_tracker: kernel -> map" in differences
     assert "rmem_max: 4194304 -> 212992" in differences
+
+
+@pytest.mark.parametrize(
+    ("bytes_per_s", "throttle", "is_named"), [(50e6, 0, True), (95e6, 0, False), (50e6, 0.5, False)]
+)
+def test_guest_that_cannot_write_at_its_rate_is_named(tmp_path, bytes_per_s, throttle, is_named):
+    (case,) = load(tmp_path, "fixed: {workload: 'service+wave:rate=100MB/s', clients: 1}").cases
+    records = [{"rounds": [{"throttle": throttle}]}]
+
+    assert bool(missed_write_rate(case, bytes_per_s, records)) == is_named

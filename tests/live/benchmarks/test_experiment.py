@@ -151,7 +151,7 @@ repeats: 1
 warmup: 0
 fixed: {memory: 4MiB, disk: 4MiB}
 cases:
-  - {name: crash, action: kill-guest, clients: 2}
+  - {name: crash, action: kill-guest, clients: 2, memory: 8MiB, workload: service+ledger}
   - name: endless
     action: drain
     vms: 2
@@ -184,6 +184,8 @@ def test_interrupted_drain_leaves_a_running_lab_as_it_was(tmp_path):
     (run,) = json.loads((tmp_path / "out" / "experiment.json").read_text())["migrations"]
     assert run["outage_s"] is not None, run
     assert run["dropped_connections"] == 2
+    assert run["response_p99_s"] > run["outage_s"] / 2
+    assert "guest restarting" in (tmp_path / "out" / "report.html").read_text()
     assert run["restarts"] == 1
     assert after["epoch"] == before["epoch"]
     assert [node["state"] for node in nodes] == ["Up", "Up"]
