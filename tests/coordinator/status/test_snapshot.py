@@ -21,6 +21,7 @@ from tests.coordinator.status.snapshots import build_snapshot
 # The words of the contract for scripts: stable, in this order where people read them.
 STATUS = ["cluster", "leader", "term", "quorum", "nodes", "networks", "groups", "volumes"]
 STATUS_SINCE = [
+    "steady_offset_s",
     "cluster_id",
     "leader_api",
     "followers",

@@ -2,8 +2,8 @@
 
 import pytest
 
-from cli.errors import UsageError
 from lab.checker.disruptions import Disruption
+from lab.errors import TopologyError
 from lab.experiment.response_plot import create_timeline, response_sections
 from tests.support.lab.experiment_design import load
 
@@ -49,5 +49,5 @@ def test_report_draws_the_median_run():
     ],
 )
 def test_guest_that_cannot_work_is_refused_before_the_start(tmp_path, workload, remedy):
-    with pytest.raises(UsageError, match=remedy):
+    with pytest.raises(TopologyError, match=remedy):
         load(tmp_path, f"fixed: {{workload: '{workload}', clients: 1}}")
