@@ -8,8 +8,9 @@ from cli.io.client import Client
 from cli.paths import path
 from lab.cluster import POLL_INTERVAL_S, Data
 from lab.experiment import actions
+from lab.experiment.case import Case
 from lab.experiment.placement import Inventory, changed_properties, choose_place, timing_of
-from lab.experiment.testbed import Case, Testbed
+from lab.experiment.testbed import Testbed
 from lab.experiment.undoing import afterwards
 from lab.polling import Poll, until
 from protocol.io.clock import boottime

@@ -7,8 +7,9 @@ from coordinator.migration.io.schemas import MigrateBody
 from coordinator.properties import PROPERTIES
 from lab.cluster import THREE_NETWORKS, make_topology
 from lab.experiment import actions
+from lab.experiment.case import Case
 from lab.experiment.cluster_settings import ALL_NETWORKS, LINK_SETTING, ClusterSettings
-from lab.experiment.testbed import HEADROOM_BYTES, Case
+from lab.experiment.testbed import HEADROOM_BYTES
 from lab.faults.live import CLOCK, LIVE_FAULTS, RELAY, TargetKind
 from lab.faults.roles import is_role
 from lab.topology.checks import ETCD_MEMBERS, check

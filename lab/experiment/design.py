@@ -22,10 +22,11 @@ from coordinator.properties import PROPERTIES
 from coordinator.vms.io.creation_schemas import CreateBody
 from lab.errors import TopologyError
 from lab.experiment import cluster_design, cluster_settings
+from lab.experiment.case import Case
 from lab.experiment.cluster_settings import ClusterSettings, is_cluster_setting
 from lab.experiment.conditions import PARSERS, Conditions
 from lab.experiment.runs import RESULTS
-from lab.experiment.testbed import VM, Case, two_nodes
+from lab.experiment.testbed import VM, two_nodes
 from lab.topology.checks import NETWORKS_MAX
 from lab.topology.marked_yaml import FILE_BYTES_MAX, KeyPath, did_you_mean, dotted, read_yaml
 from lab.topology.parts import Part

@@ -12,7 +12,6 @@ What cannot be set up is refused before the run, and a fault verifies its own ef
 
 import math
 from collections.abc import Iterator, Sequence
-from typing import TYPE_CHECKING
 
 from agent.guests.workloads import rate_bytes_per_s
 from agent.memory.io.dirty_tracker import KERNEL
@@ -20,14 +19,12 @@ from coordinator.migration.io.forecast_schemas import EstimateBody
 from coordinator.migration.link_estimate import STRIPE_BYTES
 from lab.errors import LabError
 from lab.experiment import actions
+from lab.experiment.case import Case
 from lab.experiment.runs import Run, as_fallen_back
 from protocol.api.attempts import Attempt
 from protocol.names import Step
 from protocol.units import exact_size, format_rate, plural
 from protocol.workload import find_unused_option, parse_workload
-
-if TYPE_CHECKING:
-    from lab.experiment.testbed import Case
 
 Unused = tuple[str, str]
 """A setting, and why it did not take effect."""
@@ -46,7 +43,7 @@ _PROPERTY_BY_OPTION = {
 }
 
 
-def checked(case: "Case", run: Run, records: Sequence[Attempt], networks: Sequence[str]) -> Run:
+def checked(case: Case, run: Run, records: Sequence[Attempt], networks: Sequence[str]) -> Run:
     """Return the run's row. Raises LabError if a migration took a wrong network without a fault.
 
     `records` are its committed migrations, and `networks` those that they could take, best first.
@@ -60,7 +57,7 @@ def checked(case: "Case", run: Run, records: Sequence[Attempt], networks: Sequen
     return {"outcome": "completed", "reason": "", **run, "no_effect": no_effect}
 
 
-def unused_options(case: "Case", records: Sequence[Attempt]) -> dict[str, str]:
+def unused_options(case: Case, records: Sequence[Attempt]) -> dict[str, str]:
     """Return why each option that the case states, or its property, did not take effect."""
     # If a node died, the record lacks what that node had yet to report.
     is_partial = any(each["blackout_s"] is None or each.get("memory_lost") for each in records)
@@ -81,7 +78,7 @@ def unused_options(case: "Case", records: Sequence[Attempt]) -> dict[str, str]:
 
 
 def missed_write_rate(
-    case: "Case", bytes_per_s: float | None, records: Sequence[Attempt]
+    case: Case, bytes_per_s: float | None, records: Sequence[Attempt]
 ) -> dict[str, str]:
     """Say so if the guest wrote much more slowly than its workload asks, without a throttle."""
     if bytes_per_s is None or _was_throttled(records):
@@ -98,7 +95,7 @@ def _was_throttled(records: Sequence[Attempt]) -> bool:
     return any(row["throttle"] for record in records for row in record["rounds"])
 
 
-def unused_in_forecast(case: "Case", tracker: str) -> dict[str, str]:
+def unused_in_forecast(case: Case, tracker: str) -> dict[str, str]:
     stated = [*case.options, *(["verify"] if case.verify != "off" else [])]
     ignored = [key for key in stated if key == "verify" or key not in EstimateBody.model_fields]
     unused = dict.fromkeys(ignored, "a forecast ignores it")
@@ -107,11 +104,11 @@ def unused_in_forecast(case: "Case", tracker: str) -> dict[str, str]:
     return unused
 
 
-def _policy_name(case: "Case") -> str:
+def _policy_name(case: Case) -> str:
     return case.policy.partition(":")[0]
 
 
-def _unused_policy(case: "Case", records: Sequence[Attempt]) -> Iterator[Unused]:
+def _unused_policy(case: Case, records: Sequence[Attempt]) -> Iterator[Unused]:
     policy = _policy_name(case)
     if policy == "post-copy" and not any(Step.PULL.value in each["steps"] for each in records):
         yield "policy", "no page was left for post-copy"
@@ -140,7 +137,7 @@ def _unused_encodings(records: Sequence[Attempt]) -> Iterator[Unused]:
         yield "kept", "no page came from the target's cache"
 
 
-def _unused_limits(case: "Case", records: Sequence[Attempt]) -> Iterator[Unused]:
+def _unused_limits(case: Case, records: Sequence[Attempt]) -> Iterator[Unused]:
     travel = records[0]["travel"]
     if travel["streams"] > (most := math.ceil(case.used_bytes / STRIPE_BYTES)):
         yield "streams", f"{exact_size(case.used_bytes)} occupy only {plural(most, 'stream')}"
@@ -151,7 +148,7 @@ def _unused_limits(case: "Case", records: Sequence[Attempt]) -> Iterator[Unused]
 
 
 def _unused_networks(
-    case: "Case", records: Sequence[Attempt], networks: Sequence[str]
+    case: Case, records: Sequence[Attempt], networks: Sequence[str]
 ) -> Iterator[Unused]:
     if case.request.stripe and len(networks) == 1:
         yield "stripe", "the nodes share only one network for migrations"
@@ -173,7 +170,7 @@ def _unused_networks(
         yield from ((setting, f"the {detour}") for setting, value in on_network.items() if value)
 
 
-def _unused_conditions(case: "Case", run: Run, records: Sequence[Attempt]) -> Iterator[Unused]:
+def _unused_conditions(case: Case, run: Run, records: Sequence[Attempt]) -> Iterator[Unused]:
     settings = case.settings
     action = settings.action
     if unused := find_unused_option(parse_workload(case.workload), settings.disk_sizes):

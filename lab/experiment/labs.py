@@ -11,10 +11,11 @@ from lab.cluster import ANY_PORT, Cluster
 from lab.deploy.fabrics import FABRICS
 from lab.deploy.guard import guarded
 from lab.deploy.reaper import reaping
+from lab.experiment.case import Case
 from lab.experiment.cluster_design import needs_relay
 from lab.experiment.design import Experiment
 from lab.experiment.running_lab import RunningLab
-from lab.experiment.testbed import Case, Testbed
+from lab.experiment.testbed import Testbed
 from lab.home import Home, LabRecord
 from lab.topology.networks import hosts_on, nic
 from lab.topology.topology import Topology

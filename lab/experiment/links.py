@@ -6,10 +6,10 @@ from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from functools import partial
 
 from lab.errors import LabError
+from lab.experiment.case import Case
 from lab.experiment.cluster_settings import ALL_NETWORKS
 from lab.experiment.conditions import Unsupported
 from lab.experiment.host_load import require_local_agents
-from lab.experiment.testbed import Case
 from lab.faults.active import ActiveFaults
 from lab.faults.network import LinkFault
 from lab.faults.wires import faults

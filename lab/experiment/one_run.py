@@ -12,13 +12,14 @@ from lab.cluster import Cluster
 from lab.errors import LabError
 from lab.experiment import effects, machine_load, theory
 from lab.experiment.arranging import arranged, read_inventory
+from lab.experiment.case import Case
 from lab.experiment.conditions import Unsupported
 from lab.experiment.host_load import loaded_nodes
 from lab.experiment.links import changed_links, client_path, network_faults
 from lab.experiment.performing import create_faults, perform
 from lab.experiment.placement import changed_properties, choose_place
 from lab.experiment.runs import Run
-from lab.experiment.testbed import Case, Testbed
+from lab.experiment.testbed import Testbed
 from lab.experiment.traffic import Arrival, competing_traffic, delivered_share
 from lab.experiment.watching import watching
 from lab.faults.active import ActiveFaults

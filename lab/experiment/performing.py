@@ -14,10 +14,11 @@ from lab.cluster import POLL_INTERVAL_S, Cluster, Data
 from lab.errors import LabError
 from lab.experiment import actions, failover_bounds
 from lab.experiment.arranging import move_volume, next_owner, read_inventory
+from lab.experiment.case import Case
 from lab.experiment.placement import Inventory, timing_of
 from lab.experiment.runs import Run
 from lab.experiment.testbed import POLL_INTERVAL_S as SLOW_POLL_INTERVAL_S
-from lab.experiment.testbed import Case, Place, Testbed
+from lab.experiment.testbed import Place, Testbed
 from lab.experiment.undoing import afterwards
 from lab.experiment.watching import watching
 from lab.faults.armed import ArmedFault

@@ -6,8 +6,9 @@ from dataclasses import dataclass, field
 
 from lab.cluster import Data
 from lab.experiment import actions
+from lab.experiment.case import Case
 from lab.experiment.conditions import Unsupported
-from lab.experiment.testbed import Case, Place
+from lab.experiment.testbed import Place
 from lab.topology.parts import check_property
 from protocol.api.nodes import Node
 from protocol.api.vms import Vm

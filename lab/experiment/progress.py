@@ -1,6 +1,6 @@
 """Estimates of how long measurements take."""
 
-from lab.experiment.testbed import Case
+from lab.experiment.case import Case
 from lab.topology.topology import Topology
 
 RUN_OVERHEAD_S = 1.2

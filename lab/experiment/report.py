@@ -4,6 +4,7 @@ import statistics
 from collections import Counter
 from collections.abc import Mapping, Sequence
 
+from lab.experiment.case import Case
 from lab.experiment.design import Experiment, Plot, quantities
 from lab.experiment.disturbance import were_disturbed
 from lab.experiment.findings import (
@@ -27,7 +28,6 @@ from lab.experiment.runs import (
     with_outcome,
 )
 from lab.experiment.stats import Spread
-from lab.experiment.testbed import Case
 from lab.report import plots
 from lab.report.page import Page, Section, Summary, Table, Tone, render_page
 from protocol.units import exact_bit_rate, exact_size, format_rate, plural

@@ -23,6 +23,7 @@ from lab.containers.remote_messages import PartialResult
 from lab.containers.temporary_lab import ComposeFabric, engine_for
 from lab.errors import LabError, TopologyError
 from lab.experiment import one_run
+from lab.experiment.case import Case
 from lab.experiment.conditions import Unsupported
 from lab.experiment.design import Experiment, settings_of
 from lab.experiment.labs import OWN_LAB, LabChoice, Labs, lab_topology, scratch_folder
@@ -33,7 +34,7 @@ from lab.experiment.results import write_results
 from lab.experiment.runs import RESULTS, Run, describe_outcome, setback
 from lab.experiment.saved import JOURNAL, upgraded
 from lab.experiment.stats import interleaved
-from lab.experiment.testbed import Case, Testbed
+from lab.experiment.testbed import Testbed
 from lab.experiment.undoing import NotRestored
 from lab.home import Home
 from lab.net.fabric.layout import COMPOSE

@@ -2,7 +2,7 @@
 
 import math
 
-from lab.experiment.testbed import Case
+from lab.experiment.case import Case
 from lab.net.links.randomness import SEGMENT_BYTES
 from lab.net.relay.network import SEGMENT_HEADERS_BYTES
 from protocol.links import NetworkLinks

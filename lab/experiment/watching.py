@@ -11,9 +11,10 @@ from lab.checker.disruptions import Disruption
 from lab.checker.record import Access, Line, Record
 from lab.cluster import Cluster
 from lab.errors import LabError
+from lab.experiment.case import Case
 from lab.experiment.response_plot import create_timeline
 from lab.experiment.runs import Run
-from lab.experiment.testbed import Case, Testbed
+from lab.experiment.testbed import Testbed
 from lab.process.clock import steady_time
 from lab.recording.background import recording_guests
 from lab.recording.clients import LiveClients

@@ -18,9 +18,10 @@ from lab.bench.qemu.driver import measure_migration
 from lab.bench.qemu.guests import Qemu
 from lab.bench.qemu.qmp import QemuConfig, QemuLoad
 from lab.errors import LabError
+from lab.experiment.case import Case
 from lab.experiment.design import Experiment
 from lab.experiment.stats import Note, Spread, interleaved, ratios
-from lab.experiment.testbed import Case, Measurement, Testbed
+from lab.experiment.testbed import Measurement, Testbed
 from protocol.names import Fill
 from protocol.workload import parse_workload
 

@@ -6,8 +6,8 @@ Names follow QEMU's guestperf where possible, and case names appear in JSON resu
 import functools
 from dataclasses import replace
 
+from lab.experiment.case import Case
 from lab.experiment.design import BUILTIN, Experiment, load_experiment
-from lab.experiment.testbed import Case
 from protocol.names import PAGE_BYTES
 from protocol.workload import parse_workload
 

@@ -14,9 +14,10 @@ import uvloop
 
 from lab.bench.benchmark import Options, PartResult
 from lab.bench.migration.comparisons import RATE_LIMIT
+from lab.experiment.case import Case
 from lab.experiment.host_load import busy_loops, pin
 from lab.experiment.stats import Spread, format_number, interleaved, ratios
-from lab.experiment.testbed import NODES, Case, Testbed, two_nodes
+from lab.experiment.testbed import NODES, Testbed, two_nodes
 from lab.home import LabRecord
 from lab.process.procfs import descendants
 from lab.report import plots

@@ -21,8 +21,9 @@ from lab.bench.benchmark import (
 from lab.bench.migration.comparisons import LIGHT, fitted
 from lab.cluster import ANY_PORT
 from lab.errors import LabError
+from lab.experiment.case import Case
 from lab.experiment.stats import Spread, format_number
-from lab.experiment.testbed import Case, Testbed, two_nodes, with_link
+from lab.experiment.testbed import Testbed, two_nodes, with_link
 from lab.experiment.theory import PAYLOAD_SHARE, TOLERANCE, rounds_s
 from lab.net.fabric.layout import Fabric
 from lab.net.netns.fabric import NetnsFabric

@@ -27,16 +27,9 @@ from lab.bench.qemu.qmp import QemuLoad
 from lab.checker.evidence import Evidence
 from lab.cluster import ANY_PORT
 from lab.errors import LabError
+from lab.experiment.case import Case
 from lab.experiment.stats import interleaved, spread_text
-from lab.experiment.testbed import (
-    NODES,
-    Case,
-    Measurement,
-    NotAvailable,
-    Testbed,
-    two_nodes,
-    with_link,
-)
+from lab.experiment.testbed import NODES, Measurement, NotAvailable, Testbed, two_nodes, with_link
 from lab.net.fabric.layout import Fabric
 from lab.net.netns.fabric import NetnsFabric
 from lab.report.page import Table

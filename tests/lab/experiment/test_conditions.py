@@ -5,10 +5,10 @@ import math
 import pytest
 
 from lab.errors import TopologyError
+from lab.experiment.case import Case
 from lab.experiment.conditions import USUAL, Conditions
 from lab.experiment.labs import OWN_LAB, lab_topology
 from lab.experiment.runner import check_can_run
-from lab.experiment.testbed import Case
 from lab.experiment.theory import PAYLOAD_SHARE, available_rate, bottleneck, expected_copy_s
 from protocol.links import ClassSettings, NetworkLinks
 from tests.support.lab.experiment_design import load

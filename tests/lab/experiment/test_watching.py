@@ -2,7 +2,7 @@ from dataclasses import replace
 
 from lab.checker.disruptions import Disruption
 from lab.checker.record import Access, Guest, Record, Span
-from lab.experiment.testbed import Case
+from lab.experiment.case import Case
 from lab.experiment.watching import sum_up
 
 CASE = Case("case", 1 << 20, "ledger:entry=4096")

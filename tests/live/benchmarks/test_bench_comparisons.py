@@ -6,7 +6,7 @@ import pytest
 from lab.bench.migration import growth
 from lab.bench.migration.comparison_runner import ComparisonResult, run_comparison
 from lab.bench.migration.comparisons import GIB, LIGHT, comparison
-from lab.experiment.testbed import Case
+from lab.experiment.case import Case
 
 TINY = replace(
     comparison("streams"),
