@@ -3,7 +3,7 @@
 import posixpath
 import re
 from collections.abc import Sequence
-from dataclasses import asdict, replace
+from dataclasses import replace
 from pathlib import Path
 
 from protocol.names import PAGE_BYTES, Fill, VmSpec, Workload, WorkloadPart
@@ -128,10 +128,8 @@ def resolve_trace(text: str, folder: Path) -> str:
     return format_workload(replace(workload, trace=str(path.absolute())))
 
 
-def optional_fields(workload: Workload) -> dict[str, object]:
-    """Return the fields that only the stored form of a trace or a combined workload has."""
-    if workload.others:
-        return {"others": [asdict(part) for part in workload.others]}
+def trace_fields(workload: Workload) -> dict[str, object]:
+    """Return the fields that only the stored form of a trace workload has."""
     return {"trace": workload.trace, "speed": workload.speed} if workload.trace else {}
 
 

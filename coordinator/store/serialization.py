@@ -5,7 +5,7 @@ field needs no code here: declare it with `metadata=SETTING` or `STATE` (`protoc
 """
 
 from collections.abc import Mapping
-from dataclasses import replace
+from dataclasses import astuple, replace
 from typing import Annotated, Any
 
 from protocol.names import (
@@ -20,7 +20,7 @@ from protocol.names import (
 )
 from protocol.processors import Processor
 from protocol.records import Form, form_of, named_data, read_named
-from protocol.workload import optional_fields
+from protocol.workload import trace_fields
 
 Data = Mapping[str, Any]
 
@@ -31,6 +31,8 @@ _GUEST = form_of(LinuxGuest)
 def spec_data(spec: VmSpec) -> dict[str, Any]:
     files = [disk.file.value for disk in spec.disks]
     of_disks = [named_data(disk) for disk in spec.disks]
+    # Not within `workload`, where released coordinators refuse an unknown key.
+    others = [list(astuple(part)) for part in spec.workload.others]
     return {
         "memory_bytes": spec.memory_bytes,
         "fill": spec.fill.value,
@@ -40,7 +42,7 @@ def spec_data(spec: VmSpec) -> dict[str, Any]:
             "rate_bytes_per_s": spec.workload.rate_bytes_per_s,
             "set_bytes": spec.workload.set_bytes,
             "block_bytes": spec.workload.block_bytes,
-            **optional_fields(spec.workload),
+            **trace_fields(spec.workload),
         },
         "disks": [disk.entry for disk in spec.disks],
         "home": spec.home,
@@ -53,6 +55,7 @@ def spec_data(spec: VmSpec) -> dict[str, Any]:
         **({"guest": _GUEST.write(spec.guest)} if spec.guest else {}),
         **({"import_id": spec.import_id} if spec.import_id else {}),
         **({} if files == _usual_files(spec.disks, spec.processor) else {"files": files}),
+        **({"other_workloads": others} if others else {}),
         **named_data(spec),
         **({"disk_fields": of_disks} if any(of_disks) else {}),
     }
@@ -67,8 +70,8 @@ def _usual_files(disks: tuple[VmDisk, ...], processor: object) -> list[str]:
 
 
 def read_spec(data: Data) -> VmSpec:
-    others = tuple(WorkloadPart(**part) for part in data["workload"].get("others", ()))
-    workload = Workload(**{**data["workload"], "others": others})
+    others = tuple(WorkloadPart(*part) for part in data.get("other_workloads", ()))
+    workload = Workload(**data["workload"], others=others)
     disks = tuple(VmDisk(*entry) for entry in data.get("disks", ()))
     files = data.get("files") or _usual_files(disks, data.get("processor"))
     of_disks = data.get("disk_fields") or [{}] * len(disks)
