@@ -1,8 +1,9 @@
 """The main row types (cluster, view, node, VM, attempt, counter) and their stored form."""
 
 import enum
+from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
-from typing import Annotated, Self
+from typing import Annotated, Any, Self
 
 from coordinator.store.checkpoint_rows import NO_CHECKPOINTS, Checkpoints
 from coordinator.store.core_rows import CoreGroupRow
@@ -10,7 +11,7 @@ from coordinator.store.dropped_members import DroppedMembers
 from coordinator.store.move_rows import StorageMove
 from coordinator.store.prediction_row import Prediction
 from coordinator.store.rule_rows import Reservation, Waiting
-from coordinator.store.serialization import Data, StoredSpec
+from coordinator.store.serialization import Data, StoredSpec, with_other_workloads
 from coordinator.store.transfer_rows import Transfer
 from coordinator.store.vhd_rows import DetachedVhdRow, Mount
 from protocol.checkpoints.tree import Tree
@@ -44,6 +45,7 @@ from protocol.records import (
     Record,
     SortedPairs,
     form_of,
+    to_plain,
 )
 from protocol.vm_settings.host import HOST_SETTINGS
 from protocol.vm_settings.setting import Value
@@ -479,6 +481,21 @@ class VmRow(Record):
     def may_be_retried(self) -> bool:
         """Whether a resource of the group should be online: the VM, or a failed configuration."""
         return self.on or self.configuration is ResourceState.FAILED
+
+    def data(self) -> dict[str, Any]:
+        """Store a workload's further parts only once: releases refuse them in a checkpoint."""
+        data: dict[str, Any] = form_of(VmRow).write(self)
+        if self.spec.workload.others and "checkpoints" in data:
+            data["checkpoints"] = with_other_workloads(data["checkpoints"], [])
+        return data
+
+    @classmethod
+    def read(cls, data: Mapping[str, Any]) -> Self:
+        row: Self = form_of(cls).read(data)
+        if row.spec.workload.others and "checkpoints" in data:
+            whole = with_other_workloads(data["checkpoints"], to_plain(row.spec.workload.others))
+            row = form_of(cls).read({**data, "checkpoints": whole})
+        return row
 
 
 @dataclass(frozen=True, slots=True)

@@ -99,3 +99,17 @@ def read_spec(data: Data) -> VmSpec:
 
 
 StoredSpec = Annotated[VmSpec, Form(spec_data, read_spec)]
+
+
+def with_other_workloads(data: Any, others: list[Any]) -> Any:
+    """Return the plain data of a VM's checkpoints with these further parts in each workload."""
+    if isinstance(data, list | tuple):
+        return [with_other_workloads(item, others) for item in data]
+    if not isinstance(data, dict):
+        return data
+    changed = {key: with_other_workloads(value, others) for key, value in data.items()}
+    if "workload" in changed:
+        changed["workload"].pop("others", None)
+        if others:
+            changed["workload"]["others"] = others
+    return changed

@@ -9,6 +9,7 @@ from agent.guests import PAGE_WORDS, create_guest, working_set_pages
 from agent.guests.pacing import PacedGuest
 from agent.guests.workloads import divide_memory, validate_workload
 from coordinator.groups.health import makes_steps
+from coordinator.store.rows import VmRow
 from coordinator.store.serialization import read_spec, spec_data
 from protocol.errors import PeerTooOld
 from protocol.names import PAGE_BYTES, Fill, VmSpec
@@ -22,6 +23,7 @@ from protocol.workload import (
     parse_workload,
     part_names,
 )
+from tests.compatibility.wire import samples
 
 MIB = 1 << 20
 PARTS = ("service", "hotspot:rate=8MiB/s,set=2MiB", "ledger:rate=50/s,entry=4KiB")
@@ -116,3 +118,10 @@ def test_set_below_a_page_is_not_the_default():
 def test_option_without_effect_is_named(text, remedy):
     assert remedy in find_unused_option(parse_workload(text), [4 * MIB])
     assert find_unused_option(SERVER, [4 * MIB]) is None
+
+
+def test_checkpoints_get_their_parts_back_from_the_vm():
+    row = next(row for row in samples(VmRow) if row.checkpoints.tree.checkpoints)
+    assert row.spec.workload.others
+
+    assert VmRow.read(row.data()).checkpoints == row.checkpoints
