@@ -397,7 +397,7 @@ class LinuxGuest:
     - `initrd`: likewise; empty for the built-in image's if `kernel` is empty too, else for none.
     - `append`: additional kernel arguments.
     - `machine`: QEMU's machine type, which stays the same for the life of the VM.
-    - `disk_image`: the path of a file that is copied to its first disk before the first boot.
+    - `disk_image`: the path of a file with which its first disk is filled when that is created.
     - `boot`: `kernel`, or `disk` to start the boot loader on its first disk.
     """
 

@@ -9,6 +9,7 @@ from collections.abc import Callable
 from enum import Enum, auto
 
 from protocol.messages import Arbitrate, Hello, RemoveFiles, RetireWitness, VmStopped
+from protocol.messages.disk_jobs import VhdStep
 from protocol.names import Workload
 from protocol.revisions import revision_of
 
@@ -24,6 +25,7 @@ class Capability(Enum):
     COMBINED_WORKLOADS = auto()
     COMPACT_DISKS = auto()
     DISK_CHECKS = auto()
+    DISK_IMAGE_JOBS = auto()
     DISK_JOBS = auto()
     DVD_DRIVES = auto()
     DYNAMIC_MEMORY = auto()
@@ -76,6 +78,7 @@ IS_ANNOUNCED: dict[Capability, Callable[[Hello], bool]] = {
     Capability.COMBINED_WORKLOADS: _understands(Workload, "others"),
     Capability.COMPACT_DISKS: _since_0_3_0,
     Capability.DISK_CHECKS: _since_0_4_0,
+    Capability.DISK_IMAGE_JOBS: _understands(VhdStep, "is_disk_image"),
     Capability.DISK_JOBS: lambda hello: hello.runs_disk_jobs,
     Capability.DVD_DRIVES: _since_0_2_0,
     Capability.DYNAMIC_MEMORY: _since_0_2_0,

@@ -517,6 +517,11 @@ def vhd_job_unfinished(path: str, verb: str, reason: str, is_partial: bool) -> L
     return LogEntry(EventId.VHD_JOB_FAILED, "error", text)
 
 
+def disk_not_filled(vm: VmName, reason: str) -> LogEntry:
+    text = f"VM {vm} was not created, because its disk could not be filled: {reason}"
+    return LogEntry(EventId.VHD_JOB_FAILED, "error", text, vm=vm)
+
+
 def vhd_job_failed(path: str, verb: str, reason: str) -> LogEntry:
     text = f"Virtual disk {path} could not be {verb}: {reason}"
     return LogEntry(EventId.VHD_JOB_FAILED, "error", text)

@@ -11,6 +11,7 @@ from coordinator.txn.component import Component, Subscriptions
 from coordinator.txn.context import CoreContext
 from coordinator.txn.pending import Cause, Responses, Waiter
 from coordinator.txn.writer import Plan, WriteSet
+from coordinator.vms.lifecycle import CreateVmPlan
 from protocol.error_codes import ErrorCode
 from protocol.messages import (
     DiskJobEnded,
@@ -41,7 +42,7 @@ class _JobEnd(Waiter):
     After a loss of leadership, the next leader ends the job.
     """
 
-    plan: jobs.JobPlan[Any]
+    plan: jobs.JobPlan[Any] | CreateVmPlan
     job: int
 
     def give_up(self, cause: Cause) -> Responses:
@@ -59,13 +60,13 @@ class DiskRequests(Component):
         state = self._context.state
         if isinstance(plan, jobs.QueryPlan):
             self._ask(plan)
-        elif isinstance(plan, jobs.JobPlan):
+        elif isinstance(plan, jobs.JobPlan | CreateVmPlan):
             keys = dict(write_set.puts)
             job = next((job for job in state.cache.disk_jobs.values() if job.key in keys), None)
-            if job is None:
-                self._context.answer(plan.request, Accepted(plan.result(state)))
-            else:
+            if job is not None:
                 self._context.pending.add(_JobEnd(plan, job.number), timeout_s=math.inf)
+            elif isinstance(plan, jobs.JobPlan):
+                self._context.answer(plan.request, Accepted(plan.result(state)))
         elif isinstance(plan, jobs.EndJob):
             self._answer(plan, write_set)
 
@@ -74,7 +75,9 @@ class DiskRequests(Component):
             if waiter.job != ending.number:
                 continue
             if ending.reason:
-                response = _failure(ending.effect, write_set.log_entries[0].text)
+                is_undone = isinstance(waiter.plan, CreateVmPlan)
+                effect = Effect.NONE if is_undone else ending.effect
+                response = _failure(effect, write_set.log_entries[0].text)
             else:
                 response = Accepted(waiter.plan.result(self._context.state))
             self._context.pending.remove(number)

@@ -29,7 +29,9 @@ from coordinator.storage.vm import (
     chains,
     delete_cleanup,
     dependents,
+    disk_images,
     files,
+    jobs,
     namesakes,
     requirements,
     vhds,
@@ -161,7 +163,7 @@ VmRequest = TypeVar("VmRequest", bound=_NamesVm)
 class VmStatePlan(Operation[VmRequest]):
     """Changes a VM's desired state. It answers with the VM's owner, and reconciles the VM."""
 
-    def answer(self, state: CoreState) -> dict[str, object]:
+    def answer(self, state: CoreState) -> dict[str, object] | None:
         return owner_answer(state, self.body.vm)
 
     def follow_up(self, state: CoreState, vms: VmControl) -> None:
@@ -169,9 +171,28 @@ class VmStatePlan(Operation[VmRequest]):
 
 
 class CreateVmPlan(VmStatePlan[CreateVm]):
-    """Create a VM, by default with a group and two resources, and optionally start it."""
+    """Create a VM, by default with a group and two resources, and optionally start it.
+
+    With a disk image, both the answer and the start wait until the disk has been filled.
+    """
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        writes = self.prepare_rows(core_state)
+        if isinstance(writes, Declined) or self.body.spec.guest is None:
+            return writes
+        row = VmRow.read(dict(writes.puts)[vm_key(self.body.vm)])
+        return jobs.with_fill(core_state, row, writes)
+
+    def answer(self, state: CoreState) -> dict[str, object] | None:
+        if disk_images.is_being_filled(state, state.cache.vms[self.body.vm]):
+            return None
+        return super().answer(state)
+
+    def result(self, state: CoreState) -> dict[str, object]:
+        return {"vm": self.body.vm}
+
+    def prepare_rows(self, core_state: CoreState) -> WriteSet | Declined:
+        """Return the writes without the job that fills a disk, which an import does not need."""
         body = self.body
         if core_state.cache.cluster is None:
             return no_cluster()

@@ -11,7 +11,7 @@ from coordinator.groups.monitor import Failure, HealthMonitor
 from coordinator.groups.ownership import FailOver, PlaceVm, RaiseEpoch
 from coordinator.groups.starts import StartLimiter, has_run
 from coordinator.networks.switches import spec_for_node
-from coordinator.storage.vm import expectations, group_disks
+from coordinator.storage.vm import disk_images, expectations, group_disks
 from coordinator.storage.vm.memory import saves_on_stop, shutdown_timeout_s
 from coordinator.storage.vm.moves import AbortMove
 from coordinator.store.group_rows import MACHINE
@@ -150,14 +150,18 @@ class VmReconciler(Component):
         elif (failure := self._monitor.pending_failure(row)) is not None:
             self._terminate(agent, row, failure)
             self._check_deadlock(row, agent)
-        elif not agent.has_vm(row.name, row.epoch) and not group_disks.is_ready(state, row):
-            self._monitor.forget(row.name)  # its disks must come online first
+        elif not agent.has_vm(row.name, row.epoch) and not self._are_disks_ready(row):
+            self._monitor.forget(row.name)
         elif not agent.has_vm(row.name, row.epoch) and self._may_send_start(agent, row):
             self._start(agent, row)
         elif agent.is_operator_paused(row.name, row.epoch) and row.checkpoints.job is None:
             self._resume_saved(agent, row)
         else:
             self._check_health(row, agent)
+
+    def _are_disks_ready(self, row: VmRow) -> bool:
+        state = self._context.state
+        return group_disks.is_ready(state, row) and not disk_images.is_being_filled(state, row)
 
     def _reconcile_spec(self, row: VmRow) -> bool:
         """Send a changed specification to a running VM's node. Return whether one is pending."""

@@ -114,9 +114,8 @@ class ImportVmPlan(Operation[ImportVm]):
         if refusal := vm_checks.check_name_free(core_state, self.body.create.vm, remedy=remedy):
             # Windows takes a second VM of the same name, but not of the same Id.
             return replace(refusal, is_lab_limit=False)
-        write_set = CreateVmPlan(self.request, replace(self.body.create, start=False)).prepare(
-            core_state
-        )
+        creation = CreateVmPlan(self.request, replace(self.body.create, start=False))
+        write_set = creation.prepare_rows(core_state)
         if isinstance(write_set, Declined):
             return write_set
         key = vm_key(self.body.create.vm)

@@ -13,13 +13,14 @@ from urllib.parse import SplitResult, unquote, urlencode, urlsplit
 
 import h11
 
-from hvlab._client_errors import Inconclusive, NoApi, TlsFailed
+from hvlab._client_errors import CliError, Inconclusive, NoApi, TlsFailed
 
 CONNECT_TIMEOUT_S, CLOSE_TIMEOUT_S = 15.0, 1.0
 
 RESPONSE_TIMEOUT_S = 75.0
 """Longer than the 60 s after which the coordinator itself reports an unknown outcome."""
 
+JOBS_PATH = "/api/v1/jobs"
 TIMED_OUT = "timed out"
 CHUNK_BYTES = 64 * 1024
 PORTS = {"http": 80, "https": 443}
@@ -60,7 +61,7 @@ class Transport(abc.ABC):
         async with self._connect(base) as exchange:
             on_connected()
             try:
-                async with asyncio.timeout(RESPONSE_TIMEOUT_S):
+                async with self._response_timeout(base, is_write=method != "GET"):
                     status = await exchange.send(method, path, params or {}, headers, content)
                     answer = await exchange.read_body()
             except (OSError, h11.RemoteProtocolError) as exc:
@@ -71,6 +72,27 @@ class Transport(abc.ABC):
                     ) from exc
                 raise lost_response(reason) from exc
         return self._parse_response(base, method, status, answer)
+
+    @contextlib.asynccontextmanager
+    async def _response_timeout(self, base: str, is_write: bool) -> AsyncIterator[None]:
+        """A write that fills a disk is answered when its job ends, however long that takes."""
+        async with asyncio.timeout(RESPONSE_TIMEOUT_S) as timeout:
+            if not is_write:
+                yield
+                return
+            extending = asyncio.create_task(self._extend_during_jobs(base, timeout))
+            try:
+                yield
+            finally:
+                extending.cancel()
+
+    async def _extend_during_jobs(self, base: str, timeout: asyncio.Timeout) -> None:
+        while True:
+            await asyncio.sleep(RESPONSE_TIMEOUT_S / 2)
+            with contextlib.suppress(CliError):
+                jobs = await self.request(base, "GET", JOBS_PATH, None, None)
+                if jobs and not timeout.expired():
+                    timeout.reschedule(asyncio.get_running_loop().time() + RESPONSE_TIMEOUT_S)
 
     @contextlib.asynccontextmanager
     async def _connect(

@@ -8,17 +8,21 @@ from functools import partial
 from pathlib import Path
 
 from agent.storage.errors import BadParent, Conflict, FileExists, PathLost, RequestInDoubt
+from agent.storage.io.progress import note_progress, stall_timeout
 from agent.storage.vdisk.io.interface import VhdFolder, VirtualDisk
 from agent.storage.vhd.io import operations, whole_files
 from agent.storage.vhd.io.chain import open_chain
 from agent.storage.vhd.io.files import NO_EPOCH, NO_VM
 from agent.vm.export_events import RunSteps, StepsRan
 from agent.vm.io import vhdx
+from agent.vm.io.disk_image import copy_image
 from agent.vm.io.local_folder import LocalFolder
 from protocol.errors import ClusterError, NotReady, Refused
 from protocol.messages.disk_jobs import CANCELLED, Effect, VhdAction, VhdFacts, VhdStep
 from protocol.names import NO_VOLUME, VmDisk
 from protocol.vm_files import VhdPath, is_vhdx
+
+IMAGE_STALL_TIMEOUT_S = 60.0
 
 
 def path_of(disk: VmDisk) -> VhdPath:
@@ -98,6 +102,8 @@ class DiskJob:
         self._check_wanted()
         await self._check_no_children(step)
         match step.action:
+            case VhdAction.CREATE if step.is_disk_image:
+                await self._create_from_image(step)
             case VhdAction.CREATE | VhdAction.COPY:
                 await self._create(step)
             case VhdAction.COPY_FILE | VhdAction.MOVE_FILE:
@@ -181,6 +187,32 @@ class DiskJob:
                     async with await open_chain(store, VhdPath(disk.volume, path)) as new:
                         await operations.copy_disk(content, new, self._check_wanted)
                 self._check_wanted()
+
+    async def _create_from_image(self, step: VhdStep) -> None:
+        store = self._store
+        disk = step.disk
+        if await store.exists(disk.volume, disk.path):
+            # From an earlier run, an export, or a first start that was cut short.
+            return await self._fill(disk, step.file)
+        path = step.temporary_path(self.order.job)
+        async with whole_files.built_beside(store, path_of(disk), path):
+            await self._fill(replace(disk, path=path), step.file)
+
+    async def _fill(self, disk: VmDisk, image: str) -> None:
+        def on_progress(done: int, total: int) -> None:
+            note_progress()  # local storage reports none of its own
+            self._check_wanted()
+
+        try:
+            async with stall_timeout(IMAGE_STALL_TIMEOUT_S):
+                await create_disk(self._store, disk)
+                async with await open_chain(self._store, path_of(disk)) as new:
+                    await copy_image(image, new, on_progress)
+        except TimeoutError:
+            raise NotReady(
+                f"The copy of {image} made no progress for {IMAGE_STALL_TIMEOUT_S:g} s: check "
+                f"that the node reaches {disk.volume}."
+            ) from None
 
     async def _open_content(
         self, step: VhdStep, stack: contextlib.AsyncExitStack

@@ -140,7 +140,10 @@ class VmDisks:
         return opened.disks[0]
 
     async def _copy_image(self, new_disks: Sequence[VmDisk]) -> None:
-        """Fill a Linux guest's first disk, unless that is a file which was attached later."""
+        """Fill a Linux guest's first disk, if no job did when the VM was created.
+
+        That job gives the disk a serial, which a file that was attached later has too.
+        """
         guest, disks = self.spec.guest, self.spec.disks
         if guest is None or not guest.disk_image or not disks:
             return

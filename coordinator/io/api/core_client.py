@@ -10,20 +10,25 @@ from coordinator.history.retention import migration_retention
 from coordinator.io.api.pacing import Pacer
 from coordinator.io.api.route import Reply, error, refusal_reply, to_reply
 from coordinator.io.driver import Backend
+from coordinator.jobs.disks import DiskJob
 from coordinator.membership.pauses import PauseNode
 from coordinator.membership.shutdown import STOPPED_MESSAGE, RunState
 from coordinator.migration.estimates import EstimateDrain, EstimateVm
 from coordinator.migration.migrate_request import MigrateVm
-from coordinator.requests import Declined, Request, Response, Unknown
+from coordinator.requests import Accepted, Declined, Request, Response, Unknown
 from coordinator.resources import core_groups
 from coordinator.status.lookup import vms_near
 from coordinator.status.snapshot import Data, StatusSnapshot
 from coordinator.status.vm_table import CLUSTERED
+from coordinator.storage.vm import disk_images
+from coordinator.storage.vm.jobs import FillDisk
+from coordinator.storage.vm.vhds import RemoveVmDisk
 from coordinator.store.group_rows import KINDS
 from coordinator.txn.dry_run import DryRun
 from coordinator.vms.create_request import CreateVm
+from coordinator.vms.drives import SetDrive
 from coordinator.vms.group_operations import MoveGroup, StartGroup
-from coordinator.vms.lifecycle import StartVm
+from coordinator.vms.lifecycle import DeleteVm, StartVm
 from coordinator.vms.reconfigure import MoveStoppedVm
 from protocol.error_codes import ErrorCode
 from protocol.names import VmName
@@ -82,14 +87,48 @@ class CoreClient:
 
     async def send(self, request: Request) -> Response:
         await self.refresh_isos(self._isos_for(request))
+        if fill := self._fill_before(request):
+            response = await self.send(fill)
+            if not isinstance(response, Accepted):
+                return response
         try:
-            async with asyncio.timeout(self._timeout_s):
-                response = await self._backend.ask(request)
+            response = await self._ask_in_time(request)
         except TimeoutError:
             return TIMED_OUT
         if isinstance(response, Declined) and response.code in error_numbers.CODES:
             return error_numbers.as_specified(self.snapshot.state, request, response)
         return response
+
+    def _fill_before(self, request: Request) -> FillDisk | None:
+        """Return what must come first, if the request may detach a disk that lacks its image."""
+        match request:
+            case DeleteVm(vm, keep_disks=True) | RemoveVmDisk(vm, number=1, delete_file=False):
+                pass
+            case SetDrive(vm, slot=slot, path=str()) if slot is not None:
+                pass
+            case _:
+                return None
+        row = self.snapshot.state.cache.vms.get(vm)
+        return FillDisk(vm) if row and disk_images.pending_step(row.spec) else None
+
+    async def _ask_in_time(self, request: Request) -> Response:
+        """Raises TimeoutError, but not while a node fills a disk: the node ends a stalled copy."""
+        async with asyncio.timeout(self._timeout_s) as timeout:
+            if not _may_fill_disk(request):
+                return await self._backend.ask(request)
+            extending = asyncio.create_task(self._extend_while_filling(timeout))
+            try:
+                return await self._backend.ask(request)
+            finally:
+                extending.cancel()
+
+    async def _extend_while_filling(self, timeout: asyncio.Timeout) -> None:
+        while not timeout.expired():
+            state = self.snapshot.state
+            running = [job for job in state.cache.disk_jobs.values() if DiskJob(job).worker(state)]
+            if any(disk_images.reads_image(state, job.steps[0]) for job in running):
+                timeout.reschedule(asyncio.get_running_loop().time() + self._timeout_s)
+            await asyncio.sleep(self._timeout_s / 4)
 
     async def dry_run(self, request: Request) -> Reply:
         """Return the refusal that a request would get now, or else an empty object."""
@@ -177,6 +216,12 @@ class CoreClient:
         """Return 503 if this coordinator is not leading: what it lacks may exist all the same."""
         waiting = self.snapshot.waiting
         return error(ErrorCode.NO_QUORUM, waiting) if waiting else None
+
+
+def _may_fill_disk(request: Request) -> bool:
+    if isinstance(request, CreateVm):
+        return disk_images.pending_step(request.spec) is not None
+    return isinstance(request, FillDisk)
 
 
 def is_success(reply: Reply) -> bool:

@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from coordinator.connectivity.agents import Agent
 from coordinator.connectivity.capabilities import Capability
-from coordinator.storage.vm import dependents
+from coordinator.storage.vm import dependents, disk_images
 from coordinator.store.disk_rows import DiskRow
 from coordinator.store.indexes import path_key
 from coordinator.txn.state import CoreState
@@ -31,7 +31,12 @@ def for_job(state: CoreState, agent: Agent, steps: tuple[VhdStep, ...]) -> tuple
     if not agent.supports(Capability.DISK_CHECKS):
         return steps
     nodes = _nodes_without_children(state, [disk for step in steps for disk in step.written])
-    return tuple(replace(step, nodes_without_children=nodes) for step in steps)
+    return tuple(
+        replace(
+            step, nodes_without_children=nodes, is_disk_image=disk_images.reads_image(state, step)
+        )
+        for step in steps
+    )
 
 
 def for_removal(state: CoreState, agent: Agent, row: DiskRow, order: RemoveFiles) -> RemoveFiles:

@@ -11,9 +11,11 @@ from typing import Any, TypeVar
 from coordinator.connectivity.agents import Agent
 from coordinator.connectivity.capabilities import Capability
 from coordinator.eventlog import entries
-from coordinator.requests import Declined, Response
+from coordinator.preconditions import check_vm_idle
+from coordinator.requests import Declined, Request, Response
 from coordinator.storage.disks import queries
-from coordinator.storage.vm import move_cleanup, requirements, usage
+from coordinator.storage.vm import delete_cleanup, disk_images, move_cleanup, requirements, usage
+from coordinator.store.group_rows import group_key
 from coordinator.store.indexes import path_key
 from coordinator.store.rows import VIEW, HotPlug, VmRow, vm_key
 from coordinator.store.vhd_rows import DetachedVhdRow, DiskJobRow, VhdChange
@@ -55,8 +57,13 @@ class QueryPlan(Operation[Body]):
         return WriteSet()  # confirms leadership
 
 
-def choose_agent(state: CoreState, steps: tuple[VhdStep, ...]) -> Agent | Declined:
-    """Choose a node that can reach all the files now, preferably the owner of their volume."""
+def choose_agent(
+    state: CoreState, steps: tuple[VhdStep, ...], new_vm: VmRow | None = None
+) -> Agent | Declined:
+    """Choose a node that can reach all the files now, preferably the owner of their volume.
+
+    The disk of `new_vm` is filled by the VM's own node, since no other has to have its image.
+    """
     files = tuple(replace(disk, file=DiskFile.NEW) for step in steps for disk in step.files)
     spec = VmSpec(0, Workload("idle"), Fill.ZERO, 0, files)
     if reason := requirements.volume_blocker(state, spec, aside=""):
@@ -66,7 +73,9 @@ def choose_agent(state: CoreState, steps: tuple[VhdStep, ...]) -> Agent | Declin
     others = sorted(state.cache.nodes) if all(map(queries.is_csv, rows)) else []
     compacts = any(step.action is VhdAction.COMPACT for step in steps)
     needed = [Capability.DISK_JOBS, *([Capability.COMPACT_DISKS] if compacts else [])]
-    for node in (*owners, *others):
+    if new_vm or any(disk_images.reads_image(state, step) for step in steps):
+        needed.append(Capability.DISK_IMAGE_JOBS)
+    for node in (new_vm.owner,) if new_vm else (*owners, *others):
         agent = state.agents.by_node(node)
         if agent is None or not state.in_committed_view(node, agent.incarnation):
             continue
@@ -88,15 +97,15 @@ def begin(
     created, is created first. The caller checks that no VM runs with the files.
     """
     made = {step.disk for step in steps if step.action not in NEED_FILE}
-    blank = [
+    uncreated = [
         vhd.disk
         for disk in dict.fromkeys(disk for step in steps for disk in step.files)
         if disk not in made
         and (vhd := usage.vhd_at(state, disk.volume, disk.path))
         and vhd.disk.file is DiskFile.NEW
     ]
-    blank = list(dict.fromkeys(blank))
-    all_steps = (*(VhdStep(VhdAction.CREATE, disk) for disk in blank), *steps)
+    uncreated = list(dict.fromkeys(uncreated))
+    all_steps = (*(disk_images.creation_step(state, disk) for disk in uncreated), *steps)
     for step in all_steps:
         written = step.written
         for disk in step.files:
@@ -105,11 +114,54 @@ def begin(
     agent = choose_agent(state, all_steps)
     if isinstance(agent, Declined):
         return agent
-    all_changes = (*(VhdChange(disk, disk) for disk in blank), *changes)
+    all_changes = (*(VhdChange(disk, disk) for disk in uncreated), *changes)
     number = requirements.next_transfer_number(state)
     job = DiskJobRow(number, verb, all_steps, all_changes, agent.node, agent.incarnation)
     log_entry = entries.vhd_job_started(subject_of(state, job), verb, agent.node)
     return WriteSet((VIEW,), ((job.key, job.data()),), log_entries=(log_entry,))
+
+
+def with_fill(state: CoreState, vm: VmRow, creation: WriteSet) -> WriteSet:
+    """Add the job that fills a new VM's disk from its image, if the VM's node can run it now."""
+    step = disk_images.pending_step(vm.spec)
+    if step is None:
+        return creation
+    agent = choose_agent(state, (step,), new_vm=vm)
+    if isinstance(agent, Declined):
+        return creation
+    job = DiskJobRow(
+        number=requirements.next_transfer_number(state),
+        verb=disk_images.FILLED,
+        steps=(step,),
+        changes=(VhdChange(step.disk, step.disk),),
+        node=agent.node,
+        incarnation=agent.incarnation,
+    )
+    log_entry = entries.vhd_job_started(subject_of(state, job), job.verb, job.node)
+    return replace(
+        creation,
+        puts=(*creation.puts, (job.key, job.data())),
+        log_entries=(*creation.log_entries, log_entry),
+    )
+
+
+@dataclass(frozen=True, slots=True)
+class FillDisk(Request):
+    vm: VmName
+
+
+class FillDiskPlan(JobPlan[FillDisk]):
+    """Fill a disk that is about to be detached, because only its VM knows of the image."""
+
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        vm = core_state.cache.vms.get(self.body.vm)
+        if vm is None or not vm.is_off or (step := disk_images.pending_step(vm.spec)) is None:
+            return WriteSet()
+        changes = [VhdChange(step.disk, step.disk)]
+        return check_vm_idle(vm) or begin(core_state, "created", [step], changes)
+
+    def result(self, state: CoreState) -> dict[str, Any]:
+        return {"vm": self.body.vm}
 
 
 def begin_online_resize(state: CoreState, vm: VmRow, old: VmDisk, new: VmDisk) -> WriteSet:
@@ -206,11 +258,27 @@ def _failure_writes(state: CoreState, job: DiskJobRow, reason: str, effect: Effe
         if (path := step.temporary_path(job.number))
         and (row := queries.volume_row(state, step.disk.volume))
     )
+    if new_vm := disk_images.new_vm_of(state, job):
+        undone = _undo_creation(state, new_vm, reason)
+        return replace(
+            undone, puts=(*removals.items(), *undone.puts), deletes=(job.key, *undone.deletes)
+        )
     vms = _released_vms(state, job)
     if effect is not Effect.NONE:
         vms |= _with_new_serials(state, job)
     puts = [(vm_key(vm.name), vm.data()) for vm in vms.values()]
     return WriteSet(puts=(*removals.items(), *puts), deletes=(job.key,), log_entries=(log_entry,))
+
+
+def _undo_creation(state: CoreState, vm: VmRow, reason: str) -> WriteSet:
+    """Delete a VM whose disk could not be filled. No node has been told to start it."""
+    group_keys = [group_key(vm.name)] if vm.name in state.cache.groups else []
+    make_entry = entries.group_deleted if vm.clustered else entries.vm_deleted
+    return WriteSet(
+        puts=tuple(delete_cleanup.removal_puts(state, vm)),
+        deletes=(vm_key(vm.name), *group_keys),
+        log_entries=(entries.disk_not_filled(vm.name, reason), make_entry(vm.name, vm.owner)),
+    )
 
 
 def _with_new_serials(state: CoreState, job: DiskJobRow) -> dict[VmName, VmRow]:

@@ -164,9 +164,9 @@ async def test_guest_boots_from_a_disk_image(lab, tmp_path):
     sector = (BOOT_CODE.ljust(32, b"\0") + packet).ljust(510, b"\0") + b"\x55\xaa"
     image.write_bytes(sector.ljust(text_at, b"\0") + text)
 
-    await lab.create_vm(
-        "own", "64MiB", guest="linux", disk_image=image, boot="disk", within_s=WITHIN_S
-    )
+    await lab.create_vm("own", "64MiB", guest="linux", disk_image=image, boot="disk", start=False)
+    image.unlink()
+    await lab.run("vm", "start", "own")
 
     console = hvlab(lab, "vm", "console", "own")
     async with running(*console, stdin=PIPE, stdout=PIPE, stderr=STDOUT) as process:

@@ -15,6 +15,7 @@ from agent.storage.vhd.io.files import (
     NO_VM,
     FileStore,
     Progress,
+    Readable,
     VirtualDisk,
     is_blank,
     read_bytes,
@@ -152,7 +153,7 @@ async def copy_disk(
             f"Disk size mismatch: found {source.size_bytes} bytes, expected "
             f"{destination.size_bytes}."
         )
-    await _copy(source, destination, await _ranges_to_copy(source, destination), on_progress)
+    await copy_ranges(source, destination, await _ranges_to_copy(source, destination), on_progress)
 
 
 async def write_compact_copy(
@@ -174,7 +175,7 @@ async def write_compact_copy(
                     if content != await read_bytes(copy, part.start, len(part)):
                         needed.append(part)
             await copy.layers[0].make_room(needed)  # or the file would grow ahead of its data
-            await _copy(source, copy, needed, on_progress)
+            await copy_ranges(source, copy, needed, on_progress)
             await copy.layers[0].take_identity(top)
             return copy.layers[0].info.file_bytes < top.info.file_bytes
 
@@ -201,7 +202,7 @@ async def copy_file(
                 ranges = [
                     range(span.start, min(span.stop, end)) for span in ranges if span.start < end
                 ]
-                await _copy(source, copy, ranges, on_progress)
+                await copy_ranges(source, copy, ranges, on_progress)
                 await copy.write(end, [memoryview(footer)], fua=True)
                 return
         finally:
@@ -211,9 +212,10 @@ async def copy_file(
                 raise FileExists(f"{to} already exists and is not a copy of {where}.")
 
 
-async def _copy(
-    source: VirtualDisk, destination: VirtualDisk, ranges: list[range], on_progress: Progress | None
+async def copy_ranges(
+    source: Readable, destination: VirtualDisk, ranges: list[range], on_progress: Progress | None
 ) -> None:
+    """Copy the ranges and flush. Zeros are not written over zeros, so a sparse file stays so."""
     done, total = 0, sum(map(len, ranges))
 
     async def copy_chunk(part: range) -> None:

@@ -51,3 +51,14 @@ async def test_disk_with_content_is_never_overwritten(tmp_path, disk):
 async def test_image_that_has_outgrown_the_disk_is_refused(tmp_path, disk):
     with pytest.raises(Refused, match=str(SIZE + 1)):
         await copy(tmp_path, disk, bytes(SIZE + 1))
+
+
+async def test_holes_are_not_read(tmp_path, disk):
+    with (tmp_path / "image").open("wb") as file:
+        file.write(b"first")
+        file.truncate(SIZE)
+    copied = []
+
+    await copy_image(str(tmp_path / "image"), disk, lambda done, total: copied.append(total))
+
+    assert copied == [CHUNK_BYTES]
