@@ -48,7 +48,7 @@ class LabExists(LabError):
 
 
 class TopologyChanged(LabError):
-    """A lab cannot be resumed with another topology. The message lists the differences."""
+    """A lab has not followed changes of its topology. The message lists them."""
 
     exit_code = 2
 

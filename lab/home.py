@@ -2,7 +2,8 @@
 
 ```text
 HOME/labs/NAME/lab.json        its processes, with the pid and start time of each
-               topology.yaml   the topology that it was started from
+               topology.yaml   the topology that its programs run with
+               applied.json    what its cluster has, while that lacks changes of the topology
                logs/NAME.log   each process's output
                coordinator/    (or c1/, c2/, ...) and nodes/NODE/: the processes' state folders
                clocks/, witness/   clock rates and the quorum witness, if any
@@ -368,11 +369,15 @@ def write_record(record: LabRecord) -> None:
     data = {"format": FORMAT, **dataclasses.asdict(record), "state_dir": str(record.state_dir)}
     if not record.endpoints:
         del data["endpoints"]  # 0.1.0 refuses keys that it does not know
-    path = record.state_dir / "lab.json"
-    temporary = path.with_suffix(".json.new")
+    replace_file(record.state_dir / "lab.json", json.dumps(data, indent=1))
+
+
+def replace_file(path: Path, text: str) -> None:
+    """Replace a private file atomically."""
+    temporary = path.with_name(f"{path.name}.new")
     with temporary.open("w", encoding="utf-8") as file:
         os.fchmod(file.fileno(), 0o600)
-        json.dump(data, file, indent=1)
+        file.write(text)
         file.flush()
         os.fsync(file.fileno())
     temporary.replace(path)

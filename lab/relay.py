@@ -11,7 +11,7 @@ from lab.errors import LabError
 from lab.net.fabric.layout import VmNetwork
 from lab.net.relay import plan
 from lab.net.relay.io.program import run
-from lab.topology.topology import load_topology
+from lab.topology.topology import Topology, load_topology
 
 
 def parse_args() -> argparse.Namespace:
@@ -51,12 +51,16 @@ def main() -> int:
     resource.setrlimit(
         resource.RLIMIT_NOFILE, (hard_limit, hard_limit)
     )  # each connection uses six descriptors
-    try:
+
+    def read_files() -> tuple[Topology, list[plan.Listener] | None]:
         listeners = None
         if not args.switch:
             listeners = plan.load(json.loads(args.doors.read_text(encoding="utf-8")))
+        return load_topology(args.topology), listeners
+
+    try:
         vms = [VmNetwork(**json.loads(text)) for text in args.vms]
-        run(load_topology(args.topology), listeners, vms, args.socket, args.ready_fd)
+        run(read_files, vms, args.socket, args.ready_fd)
     except (LabError, OSError, ValueError, KeyError, TypeError) as error:
         sys.stderr.write(f"relay: {error}\n")
         return 1

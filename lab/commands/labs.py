@@ -5,7 +5,6 @@ The topology models are imported on demand, because that takes longer than most 
 
 import asyncio
 import contextlib
-import functools
 import json
 import os
 import subprocess
@@ -24,7 +23,7 @@ from cli.io.terminal import Terminal
 from cli.session import Json, examples
 from hvlab._paths import child_environment
 from lab.containers.shared_folder import shared_lab
-from lab.errors import LabError, NoSuchLab
+from lab.errors import LabError, NoSuchLab, TopologyChanged
 from lab.home import FAULT_LIST, WINRM_HOST, Home, LabRecord, find_record
 from lab.net.vmswitch.config import NAME as VM_SWITCH
 from lab.process.interrupts import cancel_on_signals
@@ -306,8 +305,8 @@ def up(
 ) -> None:
     """Start a lab: launch its nodes, form the cluster and create its VMs.
 
-    If the lab exists, resume it with its VMs, disks, settings and log. With --name and no
-    TOPOLOGY, an existing lab uses the topology that it was started from.
+    If the lab exists, resume it with its VMs, disks, settings and log, and apply what has changed
+    in the topology. That deletes no VM or disk. Without TOPOLOGY, an existing lab keeps its own.
     """
     from lab.process.fork_server import use_fork_server
 
@@ -322,9 +321,9 @@ def up(
     is_default = source is not None and source.name == "DEFAULT"
     if name is not None:
         spec = spec.with_name(name)
-        stored = home().folder(name) / "topology.yaml"
-        if is_default and stored.exists():
-            spec = load_stored_topology(stored, personality=personality).with_name(name)
+    stored = home().folder(spec.name) / "topology.yaml"
+    if is_default and stored.exists() and (name is not None or not fresh):
+        spec = load_stored_topology(stored, personality=personality).with_name(spec.name)
     spec = spec.with_name(home().folder(spec.name).name)  # an existing lab keeps its spelling
     if strict:
         spec = spec.with_strict()
@@ -374,10 +373,15 @@ def up(
             reaper.register(spec.name, keep=resumes)
 
     from lab.commands.resume import resume
+    from lab.deploy.applied import not_applied
     from lab.deploy.form_cluster import bring_up
 
-    start = resume if resumes else functools.partial(bring_up, fresh=fresh)
-    work = start(spec, home(), fabric_name, note, on_checked=take_ownership)
+    changes: list[object] = []
+    arguments = (spec, home(), fabric_name, note)
+    if resumes:
+        work = resume(*arguments, on_checked=take_ownership, on_applied=changes.extend)
+    else:
+        work = bring_up(*arguments, on_checked=take_ownership, fresh=fresh)
     record: LabRecord = run(cancel_on_signals(work))
     if spec.condition.has_faults and not was_running:
         from lab.faults.condition import apply_faults
@@ -388,13 +392,21 @@ def up(
         # A browser that is started in a lab's namespaces could not reach the console.
         browser = not as_json and sys.stdout.isatty() and record.fabric != "netns"
         console_url = run(cancel_on_signals(start_console(record, listener, browser=browser)))
+    if problems := not_applied(record.state_dir):
+        if console_url:
+            note(f"Console: {console_url}")
+        raise TopologyChanged(
+            f"lab {record.name!r} runs, but without {plural(len(problems), 'change')} of its "
+            "topology:" + "".join(f"\n  {problem}" for problem in problems)
+        )
     kept = [row["lab"] for row in _describe_all() if row["state"] == "stopped"]
     if as_json:
         from lab.topology.effects import unused_keys
 
         for message in unused_keys(spec):  # they are among the progress lines, which --json omits
             typer.echo(f"{spec.name}: {message}", err=True)
-        print_json({**record.public(), "console": console_url, "resumed": resumes, "kept": kept})
+        outcome = {"resumed": resumes, "kept": kept, "changes": list(map(str, changes))}
+        print_json({**record.public(), "console": console_url, **outcome})
         return
     next_command = "hvlab status" if spec.members else f"hvlab sconfig {next(iter(spec.nodes))}"
     typer.echo(

@@ -1,35 +1,46 @@
-"""Start an existing lab again, after `hvlab down --keep`, a crash or a reboot.
+"""Start an existing lab again, after `hvlab down --keep`, a crash or a reboot, and apply the
+changes of its topology.
 
 Nothing here deletes data: a resume that fails stops what it started and leaves the folder.
 """
 
 import asyncio
 import contextlib
-import os
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from functools import partial
 from pathlib import Path
 
 from cli.errors import CliError
 from cli.io.client import Client
 from lab.deploy import supervisor
+from lab.deploy.applied import Applied, read_applied, replace_topology, write_applied
 from lab.deploy.capacity import find_overload
-from lab.deploy.differences import differences
 from lab.deploy.fabrics import FABRICS
-from lab.deploy.launch import Launch, Programs
+from lab.deploy.launch import Launch, Programs, create_drive_files
 from lab.deploy.leaders import leading_api
 from lab.deploy.provisioning import Note, Provisioner
-from lab.deploy.recovery import read_pending
+from lab.deploy.recovery import describe_pending
 from lab.deploy.winrm import remove_endpoints, start_endpoints
-from lab.errors import LabError, LabExists, StartFailed, TopologyChanged, TopologyError
+from lab.errors import LabError, LabExists, LabRunning, StartFailed, TopologyChanged, TopologyError
 from lab.faults.healing import discard_faults
 from lab.faults.wires import faults as network_faults
-from lab.home import PROVISIONING, Home, LabRecord, already_running, find_record, locked
+from lab.home import (
+    PROVISIONING,
+    Home,
+    LabRecord,
+    already_running,
+    find_record,
+    locked,
+    replace_file,
+)
 from lab.net.fabric.layout import COMPOSE
 from lab.polling import Poll
 from lab.process.interrupts import uninterrupted
 from lab.process.procfs import machine_memory_bytes
+from lab.topology.changes import Change, Kind, compare, settings_of
 from lab.topology.checks import check_machine
-from lab.topology.topology import Topology, dump_topology, parse_topology
+from lab.topology.topology import VM_FILE_KEYS, Topology, dump_topology, parse_topology
+from protocol.vm_settings.drives import is_windows_path
 
 RECOVERY_TIMEOUT_S = 45.0
 POLL_INTERVAL_S = 0.1
@@ -43,10 +54,12 @@ async def resume(
     note: Note,
     *,
     on_checked: Callable[[], None] = lambda: None,
+    on_applied: Callable[[Sequence[Change]], None] = lambda _changes: None,
 ) -> LabRecord:
     """Start the lab's processes that are not running, and wait for its cluster to recover.
 
-    `on_checked` is called once all preconditions have passed.
+    `on_checked` is called once all preconditions have passed. If the programs cannot follow
+    the topology, nothing is changed. What only the cluster has refused is left in `not_applied`.
     """
     with home.reserved(topology.name) as folder:
         record = find_record(folder)
@@ -58,17 +71,46 @@ async def resume(
         # Without an API, the last start was interrupted, and the command lines are incomplete.
         is_live = record is not None and record.is_running() and bool(record.api)
         is_complete = record is not None and is_live and not (record.exited() or is_unfinished)
-        if record is not None and is_complete and topology.winrm == bool(record.endpoints):
+        stored = _read_topology(topology.name, folder)
+        if stored.relay and "relay" not in topology.model_fields_set:
+            topology = topology.with_relay()  # it was started with --relay
+        changes = compare(settings_of(stored.with_winrm(topology.winrm)), settings_of(topology))
+        applied = read_applied(folder)
+        is_settled = is_complete and not changes and applied is None
+        if record is not None and is_settled and topology.winrm == bool(record.endpoints):
             raise already_running(topology.name)
-        stored = _check_unchanged(topology, fabric, folder, record)
+        refusal = _find_fixed(topology.name, changes, fabric, record, is_unfinished=is_unfinished)
+        if changes and record is not None and is_live and not refusal:
+            refusal = _find_need_to_stop(record, stored, topology, changes)
+        if refusal:
+            raise (LabRunning if is_complete else TopologyChanged)(refusal)
+        if fabric == COMPOSE or fabric not in FABRICS:
+            raise LabExists(
+                f"lab {topology.name!r} cannot be resumed on the fabric {fabric!r}: {DISCARD}"
+            )
+        if changes:
+            _check_additions(stored, topology, fabric)
         on_checked()
         if overload := find_overload(topology, fabric):
             note(f"{topology.name}: {overload.message}")  # no refusal: its data must stay reachable
+        if changes:
+            _store_changes(folder, stored, topology, fabric, note)
         if record is not None and is_live:
             record = await _restart_exited(record, note)
+            if changes or applied is not None:
+                from lab.commands.running_changes import update_programs
+
+                record = await update_programs(record, topology, note)
         else:
             note(f"{topology.name}: resuming the lab in {folder}")
-            previous, record = record, await _start_all(topology, home, fabric, record)
+            previous = record
+            try:
+                record = await _start_all(topology, home, fabric, previous)
+            except LabError:
+                if changes:  # they may be the cause, and the lab must still start without them
+                    _store_topology(stored, folder)
+                    write_applied(folder, applied)
+                raise
             if previous is not None and previous.api not in ("", record.api):
                 note(
                     f"{record.name}: its previous addresses were not free, so its API and nodes "
@@ -78,7 +120,7 @@ async def resume(
             start_endpoints(record, note) if topology.winrm else remove_endpoints(record)
         )
         if stored.winrm != topology.winrm:
-            _store_topology(stored.with_winrm(topology.winrm), folder)
+            _store_topology(topology, folder)
         if is_unfinished:
             await _finish_provisioning(topology, record, note)
         if pending := await _wait_for_recovery(record):
@@ -86,41 +128,106 @@ async def resume(
                 f"{record.name}: after {RECOVERY_TIMEOUT_S:g} s, still waiting for {pending}: "
                 "see hvlab status"
             )
+        if (applied := read_applied(folder)) is not None:
+            on_applied(await _apply_changes(topology, record, applied, note))
         return record
 
 
-def _check_unchanged(
-    topology: Topology, fabric: str, folder: Path, record: LabRecord | None
-) -> Topology:
-    """Return the stored topology, if it differs from the given one in nothing but `winrm`."""
-    name, path = topology.name, folder / "topology.yaml"
+def _read_topology(name: str, folder: Path) -> Topology:
+    path = folder / "topology.yaml"
     try:
-        stored = parse_topology(path.read_text(encoding="utf-8"), str(path))
+        return parse_topology(path.read_text(encoding="utf-8"), str(path)).with_name(name)
     except (OSError, UnicodeDecodeError, TopologyError) as exc:
         raise LabExists(
             f"lab {name!r} exists, but its topology cannot be read ({exc}): copy the topology "
             f"that it was started from to {path}, or {DISCARD}"
         ) from exc
-    changes = differences(stored.with_name(name).with_winrm(topology.winrm), topology)
+
+
+def _find_fixed(
+    name: str,
+    changes: Sequence[Change],
+    fabric: str,
+    record: LabRecord | None,
+    *,
+    is_unfinished: bool,
+) -> str:
+    """Return a refusal if even a stopped lab cannot take the changes, or else ""."""
+    fixed = [str(change) for change in changes if change.kind is Kind.FIXED]
     if record is not None and record.fabric != fabric:
-        changes.append(f"the fabric was {record.fabric} and is now {fabric}")
-    if changes:
-        raise TopologyChanged(
-            f"lab {name!r} exists with another topology ({'; '.join(changes)}): resume it "
-            f"unchanged with hvlab up --name {name}, choose another --name, or {DISCARD}"
+        fixed.append(f"the fabric was {record.fabric} and is now {fabric}")
+    if fixed:
+        return (
+            f"lab {name!r} exists, and cannot follow some changes ({'; '.join(fixed)}), so nothing "
+            "was changed: undo those in the file or the options, choose another --name, or keep "
+            f"the lab as it is with hvlab up --name {name}"
         )
-    if fabric == COMPOSE or fabric not in FABRICS:
-        raise LabExists(f"lab {name!r} cannot be resumed on the fabric {fabric!r}: {DISCARD}")
-    return stored
+    if changes and is_unfinished:
+        return (
+            f"the first start of lab {name!r} was interrupted: before you change its topology, "
+            f"finish that with hvlab up --name {name}, or {DISCARD}"
+        )
+    return ""
+
+
+def _find_need_to_stop(
+    record: LabRecord, stored: Topology, topology: Topology, changes: Sequence[Change]
+) -> str:
+    from lab.commands.running_changes import reason_to_stop
+
+    if reason := reason_to_stop(record, stored, topology, changes):
+        return (
+            f"lab {record.name!r} must be stopped for some changes ({reason}), so nothing was "
+            f"changed: run hvlab down --keep --name {record.name}, which keeps its VMs and disks, "
+            "and then this command again"
+        )
+    return ""
+
+
+def _check_additions(stored: Topology, topology: Topology, fabric: str) -> None:
+    """Raise LabError for the mistakes that depend on this machine."""
+    if refusal := check_machine(topology, machine_memory_bytes()):
+        raise LabError(refusal)
+    overload = find_overload(topology, fabric)
+    if overload is not None and overload.is_fatal and len(topology.nodes) > len(stored.nodes):
+        raise LabError(overload.message)
+    for name in topology.vms.keys() - stored.vms.keys():
+        for key in VM_FILE_KEYS:
+            file = getattr(topology.vms[name], key)
+            if file and not is_windows_path(file) and not Path(file).exists():
+                raise TopologyError(f"vms.{name}.{key}: file not found: {file}")
+
+
+def _store_changes(
+    folder: Path, stored: Topology, topology: Topology, fabric: str, note: Note
+) -> None:
+    networks = FABRICS[fabric]()
+    known = networks.warnings(stored)
+    for warning in networks.warnings(topology):
+        if warning not in known:
+            note(warning)
+    create_drive_files(folder, topology, stored)
+    replace_topology(folder, topology)
 
 
 def _store_topology(topology: Topology, folder: Path) -> None:
-    temporary = folder / "topology.yaml.new"
-    with temporary.open("w", encoding="utf-8") as file:
-        file.write(dump_topology(topology))
-        file.flush()
-        os.fsync(file.fileno())
-    temporary.replace(folder / "topology.yaml")
+    replace_file(folder / "topology.yaml", dump_topology(topology))
+
+
+async def _apply_changes(
+    topology: Topology, record: LabRecord, applied: Applied, note: Note
+) -> list[Change]:
+    from lab.deploy.applying import Applier  # deferred: an unchanged lab does without it
+
+    applied.settings["name"] = topology.name  # a lab's folder can be renamed
+    provisioner = await _provisioner(topology, record, note)
+    save = partial(write_applied, record.state_dir)
+    return await Applier(provisioner, applied, save, f"hvlab up --name {record.name}").apply()
+
+
+async def _provisioner(topology: Topology, record: LabRecord, note: Note) -> Provisioner:
+    luns = record.san.ready["luns"] if record.sans else {}
+    return Provisioner(Client(await leading_api(record)), topology, note, record.state_dir, luns)
 
 
 async def _start_all(
@@ -182,9 +289,8 @@ async def _restart_exited(record: LabRecord, note: Note) -> LabRecord:
 async def _finish_provisioning(topology: Topology, record: LabRecord, note: Note) -> None:
     """Create the parts of the topology that an interrupted first start did not."""
     await _wait_for_recovery(record)
-    api = Client(await leading_api(record))
-    luns = record.san.ready["luns"] if record.sans else {}
-    await Provisioner(api, topology, note, record.state_dir, luns).provision()
+    provisioner = await _provisioner(topology, record, note)
+    await provisioner.provision()
     (record.state_dir / PROVISIONING).unlink()
 
 
@@ -202,14 +308,6 @@ async def _wait_for_recovery(record: LabRecord) -> str:
                 f"{record.log_path(program.name)}, then run hvlab up --name {record.name} again"
             )
         with contextlib.suppress(CliError, LabError):
-            if not (pending := await _pending(Client(await leading_api(record)))):
+            if not (pending := await describe_pending(Client(await leading_api(record)))):
                 break
     return pending
-
-
-async def _pending(api: Client) -> str:
-    pending = await read_pending(api)
-    if not pending.has_leader:
-        return "a leader"
-    vms = [vm["name"] for vm in pending.vms if vm["state"] != "Failed"]
-    return ", ".join([*pending.nodes, *vms])

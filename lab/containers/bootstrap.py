@@ -1,16 +1,24 @@
 """Form a cluster from programs that are already running, given their API URL."""
 
+import contextlib
 import hashlib
+import os
+from functools import partial
 from pathlib import Path
 
+from cli.docker_commands import compose_command, compose_project
 from cli.errors import CliError, NoApi, RequestRefused
 from cli.io.client import Client
 from lab.containers.addressing import STATE
+from lab.deploy.applied import Applied, read_applied, write_applied
+from lab.deploy.applying import Applier
 from lab.deploy.form_vms import Journal
 from lab.deploy.provisioning import Note, Provisioner, has_cluster
+from lab.deploy.recovery import describe_pending
 from lab.deploy.san import lun_ids
 from lab.errors import LabError
 from lab.polling import Poll, until
+from lab.topology.changes import settings_of
 from lab.topology.topology import Topology
 from protocol.naming import is_file_name
 
@@ -18,6 +26,7 @@ API_TIMEOUT_S = 30.0
 START_POLL_INTERVAL_S = 0.25
 FIRST_START_TIMEOUT_S = 300.0
 OTHER_CALLER_TIMEOUT_S = 120.0
+RECOVERY_TIMEOUT_S = 60.0
 STARTED, FINISHED = "started", "finished"
 
 
@@ -68,24 +77,61 @@ async def _until_witness_counts(api: Client) -> None:
     await until("the cluster is formed, but no node has acquired the witness", counts)
 
 
-async def form_once(url: str, topology: Topology, note: Note, progress: Path) -> None:
+async def form_once(
+    url: str, topology: Topology, note: Note, progress: Path, folder: Path | None = None
+) -> None:
     """Form the cluster on a lab's first start, and finish a start that was interrupted.
 
     The existing folder `progress` gets a file for each finished step. None is repeated, so what the
-    user has since deleted, be it a VM or the cluster, stays deleted.
+    user has since deleted, be it a VM or the cluster, stays deleted. Then apply the changes of the
+    topology, if the lab has a `folder` that records them.
     """
     journal = FolderJournal(progress)
-    if FINISHED in journal:
+    applied = None if folder is None else read_applied(folder)
+    if FINISHED in journal and applied is None:
         return
     await _until_started(url, topology, FIRST_START_TIMEOUT_S)
     api = Client(url, timeout_s=API_TIMEOUT_S)
     provisioner = _provisioner(api, topology, note, journal)
-    if await has_cluster(api):
+    if FINISHED not in journal:
+        if folder is not None and applied is not None:
+            applied = await _after_first_start(provisioner, applied)
+            write_applied(folder, applied)
+        await _finish_first_start(provisioner)
+    if folder is not None and applied is not None:
+        await _apply_changes(provisioner, applied, folder)
+
+
+async def _after_first_start(provisioner: Provisioner, applied: Applied) -> Applied | None:
+    """Return what the cluster has once a first start is finished with an edited topology."""
+    if not await has_cluster(provisioner.api):
+        return None
+    if "create_vms" not in provisioner.journal:
+        existing = {row["name"] for row in await provisioner.api.vms()}
+        created = {
+            name: vm for name, vm in applied.settings.get("vms", {}).items() if name in existing
+        }
+        applied.settings["vms"] = settings_of(provisioner.topology).get("vms", {}) | created
+    return applied
+
+
+async def _apply_changes(provisioner: Provisioner, applied: Applied, folder: Path) -> None:
+    async for _ in Poll(RECOVERY_TIMEOUT_S, START_POLL_INTERVAL_S):
+        with contextlib.suppress(CliError):
+            if not await describe_pending(provisioner.api):
+                break
+    again = compose_command(compose_project(os.environ) or "hvlab", "restart", "console")
+    await Applier(provisioner, applied, partial(write_applied, folder), again).apply()
+
+
+async def _finish_first_start(provisioner: Provisioner) -> None:
+    journal = provisioner.journal
+    if await has_cluster(provisioner.api):
         is_ours = STARTED in journal
     else:
         journal.add(STARTED)
         is_ours = await _create_cluster(provisioner)
-    if is_ours and topology.members:
+    if is_ours and provisioner.topology.members:
         await provisioner.provision()
     journal.add(FINISHED)
 

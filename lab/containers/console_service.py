@@ -18,7 +18,7 @@ from lab.containers.bootstrap import form_once
 from lab.containers.complete_file import TOPOLOGY_VARIABLE
 from lab.containers.compose_file import CONSOLE
 from lab.containers.guests import keep_running, start_switch
-from lab.containers.shared_folder import prepared_lab
+from lab.containers.shared_folder import FOLDER, prepared_lab
 from lab.errors import LabError
 from lab.topology.topology import load_topology, parse_topology
 from protocol.io import short_log
@@ -37,7 +37,7 @@ def main(options: Sequence[str]) -> NoReturn:
         else:
             topology = parse_topology(os.environ[TOPOLOGY_VARIABLE], TOPOLOGY_VARIABLE)
         start_switch(topology, os.environ)
-        run(form_once(os.environ["HVLAB_API"], topology, short_log.log, PROGRESS))
+        run(form_once(os.environ["HVLAB_API"], topology, short_log.log, PROGRESS, FOLDER))
     except (CliError, LabError) as exc:
         sys.exit(f"hvlab: the lab was not set up: {exc}. docker compose up tries again.")
     if is_supervised:

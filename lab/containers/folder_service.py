@@ -24,6 +24,7 @@ from lab.containers.shared_folder import (
     command_path,
     ready_marker,
 )
+from lab.deploy.applied import replace_topology
 from lab.deploy.clock_control import create_clock
 from lab.deploy.tokens import secret_path
 from lab.errors import LabError
@@ -32,7 +33,7 @@ from lab.home import NEVER_STARTED, write_record
 from lab.net.fabric.layout import SUPERVISED
 from lab.process.procfs import Process
 from lab.topology.san import SAN
-from lab.topology.topology import Topology, dump_topology, parse_topology
+from lab.topology.topology import Topology, parse_topology
 from protocol.io.breakpoints import FOLDER as BREAKPOINTS
 
 
@@ -59,7 +60,7 @@ def prepare(topology: Topology, api_urls: str) -> None:
     layout = replace(build_layout(topology), api_addresses=api_addresses)
     unstarted = defaultdict[str, Process](lambda: Process(0, NEVER_STARTED))
     record = with_programs(empty_record(topology, SUPERVISED, FOLDER), topology, layout, unstarted)
-    record.topology_path.write_text(dump_topology(topology), encoding="utf-8")
+    replace_topology(FOLDER, topology)
     write_record(replace(record, stores=()))  # etcd's image has no supervisor
     for name, command in supervised_commands(topology, os.environ).items():
         command_path(FOLDER, name).write_text(json.dumps(command), encoding="utf-8")

@@ -11,6 +11,8 @@ from pathlib import Path
 
 from cli.errors import CliError
 from cli.io.client import Client
+from lab.containers.shared_folder import FOLDER
+from lab.deploy.applied import not_applied
 from lab.deploy.recovery import Pending, read_pending
 from lab.polling import Poll
 
@@ -36,7 +38,7 @@ def waiting_for(pending: Pending, waited_s: float) -> str:
     return "; ".join(parts)
 
 
-async def until_ready(api: Client, log: Callable[[str], None]) -> None:
+async def until_ready(api: Client, log: Callable[[str], None], folder: Path = FOLDER) -> None:
     """Wait without a limit, and log each change of what is missing."""
     began_s = time.monotonic()
     logged = ""
@@ -46,7 +48,10 @@ async def until_ready(api: Client, log: Callable[[str], None]) -> None:
         except CliError as error:
             missing = f"the coordinator: {str(error).rstrip('.')}"
         if not missing:
-            log("The lab is ready.")
+            problems = not_applied(folder)
+            for problem in problems:
+                log(f"Not applied: {problem}.")
+            log("The lab runs, but differs from its topology." if problems else "The lab is ready.")
             return
         if missing != logged:
             log(f"Waiting for {missing}.")

@@ -5,10 +5,10 @@ lines.
 import asyncio
 import dataclasses
 import json
-import os
 import sys
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -25,6 +25,8 @@ from lab.home import (
     NodeRecord,
     SanRecord,
     StoreRecord,
+    replace_file,
+    update_record,
     write_record,
 )
 from lab.net.fabric.layout import Layout, VmNetwork
@@ -134,7 +136,7 @@ class Programs:
                 "gateway": network.gateway,
                 "auto_metric": network.metric is None,
                 **({"vms": vms[name].subnet} if vms and name in vms else {}),
-                **({"rate_bytes_per_s": network.rate} if network.rate else {}),
+                **_rate_setting(topology, name),
                 **({"linux_vms": guests[name].subnet} if name in guests else {}),
             }
             for name, network in topology.networks.items()
@@ -162,10 +164,47 @@ class Programs:
         )
 
 
+def _rate_setting(topology: Topology, network: str) -> dict[str, int]:
+    rate = topology.networks[network].rate
+    return {"rate_bytes_per_s": rate} if rate else {}
+
+
+def with_links(coordinator_argv: Sequence[str], topology: Topology) -> tuple[str, ...]:
+    """Return a coordinator's command line with the topology's links."""
+    argv = list(coordinator_argv)
+    for index, option in enumerate(coordinator_argv, start=1):
+        if option != "--network":
+            continue
+        name, _, text = argv[index].partition("=")
+        before = json.loads(text)
+        settings = {key: before[key] for key in before if key not in ("rate_bytes_per_s", "links")}
+        settings |= _rate_setting(topology, name)
+        if links := to_plain(network_links(topology, name)):
+            settings["links"] = links
+        if json.dumps(settings, sort_keys=True) != json.dumps(before, sort_keys=True):
+            argv[index] = f"{name}={json.dumps(settings)}"
+    return tuple(argv)
+
+
+def create_drive_files(folder: Path, topology: Topology, earlier: Topology | None = None) -> None:
+    """Create the nodes' ISO files and drives, except those that an `earlier` topology had."""
+    known = {*iso_files(earlier), *drive_folders(earlier)} if earlier else set()
+    for iso in set(iso_files(topology)) - known:
+        (folder / iso).parent.mkdir(parents=True, exist_ok=True)
+        (folder / iso).touch()
+    for drive in set(drive_folders(topology)) - known:
+        (folder / drive).mkdir(parents=True, exist_ok=True)
+
+
 def _shared_endpoints(
     addresses: Mapping[str, str], control: Sequence[Mapping[str, str]]
 ) -> tuple[str, ...]:
     return tuple(endpoints[net] for net in addresses for endpoints in control if net in endpoints)
+
+
+def _with_node(node: NodeRecord, lab: LabRecord) -> LabRecord:
+    others = (other for other in lab.nodes if other.name != node.name)
+    return dataclasses.replace(lab, nodes=(*others, node))
 
 
 def _host(address_and_port: str) -> str:
@@ -209,19 +248,14 @@ class Launch:
             self.record = dataclasses.replace(
                 previous.without_processes(), api="", boot_id=boot_id()
             )
+        if topology.san is None:  # a start that was to add one has failed
+            self.record = dataclasses.replace(self.record, sans=())
 
     async def run(self) -> LabRecord:
         self.folder.chmod(0o700)  # a copied or unpacked folder may have lost its mode
         if not self.record.topology_path.exists():
-            with self.record.topology_path.open("w", encoding="utf-8") as file:
-                file.write(dump_topology(self.topology))
-                file.flush()
-                os.fsync(file.fileno())  # a resume after a power failure needs it
-            for iso in iso_files(self.topology):
-                (self.folder / iso).parent.mkdir(parents=True, exist_ok=True)
-                (self.folder / iso).touch()
-            for drive in drive_folders(self.topology):
-                (self.folder / drive).mkdir(parents=True, exist_ok=True)
+            replace_file(self.record.topology_path, dump_topology(self.topology))
+            create_drive_files(self.folder, self.topology)
         if self.topology.quorum.witness is not None and witness_lun(self.topology) is None:
             witness = self.record.witness_path(self.topology.quorum.witness.name)
             witness.mkdir(0o700, parents=True, exist_ok=True)
@@ -251,6 +285,29 @@ class Launch:
         self._update_record(nodes=nodes, api=coordinators[0].ready["api"])
         return self.record
 
+    async def add_agents(self, running: LabRecord) -> LabRecord:
+        """Start the agents that a running lab lacks, and return its updated record."""
+        known = {node.name for node in running.nodes}
+        control = list(map(self._control_endpoints, running.coordinators))
+        san = running.san if running.sans else None
+        for name in self.topology.nodes:
+            if name in known:
+                continue
+            chap = san_launching.write_chap(self.topology, self.folder / "chap.json")
+            storage = san_launching.agent_options(self.topology, self.layout, name, san, chap)
+            node, started = self._spawn_agent(name, control, storage)
+            update_record(running, partial(_with_node, node))
+            ready = await wait_until_ready(started, self.ready_within_s)
+            node = dataclasses.replace(node, ready=ready)
+            running = update_record(running, partial(_with_node, node))
+        return running
+
+    def write_listeners(self) -> Path:
+        """Write the file of the relay's addresses, and return its path."""
+        path = self.folder / "relay.json"
+        replace_file(path, json.dumps(relay_plan.dump(relay_plan.layout_listeners(self.layout))))
+        return path
+
     async def _all_ready(self, spawned: Sequence[SpawnedProcess]) -> list[dict[str, Any]]:
         """Wait for all ready lines. If several processes fail, raise the first error."""
         within_s = self.ready_within_s * max(1, len(spawned) / STARTS_PER_TIMEOUT)
@@ -273,12 +330,10 @@ class Launch:
         listeners, vms = relay_plan.layout_listeners(layout), tuple(layout.vms.values())
         networks, path = layout.relayed, None
         if listeners or vms:
-            networks, path = (
-                tuple(listener.network for listener in listeners),
-                self.folder / "relay.json",
-            )
-            path.write_text(json.dumps(relay_plan.dump(listeners)), encoding="utf-8")
+            networks = tuple(listener.network for listener in listeners)
+            path = self.write_listeners()
         elif not networks:
+            self.record = dataclasses.replace(self.record, relays=())  # its last start may have one
             return None
         argv = relay_argv(self.programs.relay, self.record, path, vms)
         started = self._spawn(RELAY, argv)

@@ -71,6 +71,10 @@ class Provisioner:
     async def _run(self, steps: Steps) -> None:
         if not await has_cluster(self.api):
             await self.create_cluster()
+        await self.run_steps(steps)
+
+    async def run_steps(self, steps: Steps) -> None:
+        """Run the steps that are not in the journal, on an existing cluster."""
         for key, step in steps.items() if self._nodes else ():
             if key not in self.journal:
                 await step(self)

@@ -36,6 +36,15 @@ async def read_pending(api: Client) -> Pending:
     return Pending(nodes=tuple(absent), vms=tuple(vms))
 
 
+async def describe_pending(api: Client) -> str:
+    """Return what is still expected to come back, or ""."""
+    pending = await read_pending(api)
+    if not pending.has_leader:
+        return "a leader"
+    vms = [vm["name"] for vm in pending.vms if vm["state"] != "Failed"]
+    return ", ".join([*pending.nodes, *vms])
+
+
 def _is_back(node: Node) -> bool:
     """Return whether the node is a member again, with the lease that it needs to take VMs."""
     return node["connected"] and node["state"] in ("Up", "Paused") and bool(node["lease_s"])

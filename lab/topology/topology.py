@@ -66,6 +66,7 @@ from protocol.vm_settings.table import GENERATED_SETTINGS
 from protocol.windows.personalities import Feature, Personality
 from protocol.workload import format_workload, parse_workload, resolve_trace
 
+VM_FILE_KEYS = ("kernel", "initrd", "disk_image", "iso")
 _WORKLOAD_SCHEMA = {"type": "string", "examples": ["idle", "hotspot:rate=50MB/s,set=64MiB"]}
 
 
@@ -489,7 +490,7 @@ def load_stored_topology(path: Path, *, personality: str | None = None) -> Topol
 def _resolve_files(vm: Vm, topology_path: Path) -> Vm:
     """Make the paths of a VM's files absolute. They are relative to the topology file."""
     resolved = {"workload": resolve_trace(vm.workload, topology_path.parent)}
-    for key in ("kernel", "initrd", "disk_image", "iso"):
+    for key in VM_FILE_KEYS:
         if (given := getattr(vm, key)) and not is_windows_path(given):
             file = topology_path.parent / os.path.expanduser(given)  # noqa: PTH111 - Path's may raise
             resolved[key] = os.path.abspath(file)  # noqa: PTH100 - a link must stay a link
@@ -540,6 +541,11 @@ def find_topology(
 
 def dump_topology(topology: Topology) -> str:
     """Return YAML that `parse_topology` reads back as the same topology."""
+    return yaml.safe_dump(topology_data(topology), sort_keys=False)
+
+
+def topology_data(topology: Topology) -> dict[str, Any]:
+    """Return the content of the topology's file, without defaults."""
     data = topology.model_dump(mode="json", exclude_defaults=True)
     if topology.timing.threshold != Personality(topology.personality).heartbeat_threshold:
         data.setdefault("timing", {})["threshold"] = topology.timing.threshold
@@ -550,7 +556,7 @@ def dump_topology(topology: Topology) -> str:
             part[size] = exact_size(part[size])
     for lun in data.get("san", {}).get("luns", ()):
         lun["size"] = exact_size(lun["size"])
-    return yaml.safe_dump(data, sort_keys=False)
+    return data
 
 
 def topology_schema() -> dict[str, Any]:

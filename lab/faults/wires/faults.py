@@ -131,6 +131,18 @@ def reapply(record: LabRecord) -> None:
     _update_cuts(record, lambda active: active)
 
 
+def follow_topology(record: LabRecord) -> None:
+    """Give the links of a running lab the settings of its stored topology. Faults stay."""
+    with locked(_lock_path(record)):
+        if record.relays:
+            request_relay(record, {"do": "reload"})
+        if record.fabric == NETNS:
+            from lab.faults.wires.rewiring import rewire  # deferred: it loads the netlink library
+
+            cuts = records.cuts(record.state_dir)
+            rewire(record, cuts, cuts, reshapes_all=True)
+
+
 def replace_all(record: LabRecord, cuts: tuple[Cut, ...]) -> None:
     """Put exactly these rules in force."""
     _update_cuts(record, lambda _active: cuts)

@@ -25,7 +25,13 @@ from lab.topology.topology import load_topology
 from protocol.units import plural
 
 
-def rewire(record: LabRecord, before: tuple[Cut, ...], after: tuple[Cut, ...]) -> None:
+def rewire(
+    record: LabRecord,
+    before: tuple[Cut, ...],
+    after: tuple[Cut, ...],
+    *,
+    reshapes_all: bool = False,
+) -> None:
     """Replace the faults `before` with `after`. Rolls back on LabError or Inconclusive."""
     allocation = records.find_by_lab(Home.containing(record), record.name)
     if allocation is None:
@@ -33,6 +39,8 @@ def rewire(record: LabRecord, before: tuple[Cut, ...], after: tuple[Cut, ...]) -
     topology = load_topology(record.topology_path)
     net_plan = plan(topology, allocation.names, "", allocation.operators, DEFAULT_PORTS)
     old, new = (link_config(topology, net_plan, cuts, DEFAULT_PORTS) for cuts in (before, after))
+    if reshapes_all:
+        old = dataclasses.replace(old, shapes={})
     record = read_record(record.state_dir) or record
     if new.detours and not record.relays:
         record = _start_relay(record, net_plan.switch, new)
@@ -48,7 +56,7 @@ def _apply(record: LabRecord, switch: str, old: LinkConfig, new: LinkConfig) -> 
     if record.relays and old.faults != new.faults:
         request_relay(record, {"do": "hurt", "faults": dump(new.faults)})
     for end, shape in new.shapes.items():
-        if old.shapes[end] != shape:
+        if end not in old.shapes or old.shapes[end] != shape:
             run_in_namespace(end.namespace, partial(provision.reshape, end.interface, shape))
     installed = nftables.replace(switch, new.rules)
     if installed != len(new.rules):

@@ -10,11 +10,11 @@ import dataclasses
 import errno
 import socket
 import zlib
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
 from lab.errors import LabError
-from lab.home import Home, find_record
+from lab.home import Home, LabRecord, find_record
 from lab.net.fabric.layout import DEFAULT_PORTS, Layout, Ports, VmNetwork
 from lab.net.relay.plan import (
     backend_address,
@@ -32,9 +32,9 @@ VM_SUBNET_OFFSET = 100
 """VMs on network NET use the subnet of network 100 + NET."""
 
 
-def lay_out(topology: Topology, octet: int, ports: Ports) -> Layout:
+def lay_out(topology: Topology, octet: int, ports: Ports, relayed: Sequence[str] = ()) -> Layout:
     """Compute the addresses of a lab with second octet `octet`, without creating or probing
-    anything.
+    anything. `relayed` replaces the networks that the topology sends through the relay.
     """
     subnets = {name: f"127.{octet}.{net}" for net, name in enumerate(topology.networks, start=1)}
     nodes = {
@@ -56,7 +56,7 @@ def lay_out(topology: Topology, octet: int, ports: Ports) -> Layout:
         ports=ports,
         san={name: f"{subnets[name]}.{SAN_HOST}" for name in topology.networks_of_san},
     )
-    relayed = relayed_networks(topology)
+    relayed = relayed or relayed_networks(topology)
     if relayed:
         hidden = {
             at: backend_address(at)
@@ -77,6 +77,13 @@ def lay_out(topology: Topology, octet: int, ports: Ports) -> Layout:
     }
     has_switches = any(node.switches for node in topology.nodes.values())
     return dataclasses.replace(direct, vms=vms if has_switches else {}, guests=guests)
+
+
+def running_layout(topology: Topology, lab: LabRecord) -> Layout:
+    """Return the topology's addresses in a lab that `hvlab up` has started."""
+    address = next(iter(lab.coordinators[0].addresses.values()))
+    relayed = lab.relays[0].networks if lab.relays else ()
+    return lay_out(topology, int(address.split(".")[1]), DEFAULT_PORTS, relayed)
 
 
 def _vm_networks(topology: Topology, layout: Layout) -> dict[str, VmNetwork]:

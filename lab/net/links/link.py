@@ -142,6 +142,12 @@ class Link:
         self._shares = shares
         self.flush(now)
 
+    def take_settings(self, other: "Link", now: float) -> None:
+        """Replace the link's impairment and its classes with those of `other`."""
+        if (self._impairment, self._shares) != (other._impairment, other._shares):
+            self.impair(other._impairment, now)
+            self.reshape(other._impairment.rate_bytes_per_s, other._shares, now)
+
     def flush(self, now: float) -> None:
         """Exempt all that was sent before `now` from the link's rates, because they have changed.
 

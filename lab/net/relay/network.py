@@ -99,6 +99,21 @@ class NetworkModel:
                     f"{seed}/{name}/{direction}",
                 )
 
+    def follow(self, topology: "Topology", faults: Iterable[Fault], now: float) -> None:
+        """Take other link settings and further hosts. Packets in flight stay, in their order."""
+        wanted = NetworkModel(topology, self._seed)
+        for links, wanted_links in (
+            (self._out, wanted._out),
+            (self._in, wanted._in),
+            (self._shared, wanted._shared),
+            (self._sites, wanted._sites),
+        ):
+            for key, link in wanted_links.items():
+                links.setdefault(key, link).take_settings(link, now)
+        self._topology = topology
+        self._limits.clear()
+        self.set_faults(faults, now)
+
     def links(self, path: NetworkPath) -> tuple[Link, ...]:
         """Return the links on a path, in order."""
         if path not in self._links:  # cached: needed for every packet, changed only by faults

@@ -2,8 +2,8 @@
 
 import pytest
 
-from lab.deploy.differences import differences
 from lab.errors import TopologyError
+from lab.topology.changes import compare, settings_of
 from lab.topology.topology import (
     builtin_text,
     dump_topology,
@@ -46,6 +46,7 @@ def test_stored_topology_keeps_a_chosen_threshold_but_not_a_default(
     changed = load_stored_topology(path, personality="2016")
 
     assert load_stored_topology(path).timing.threshold == in_2022
-    assert differences(started, load_stored_topology(path, personality="2022")) == []
+    assert settings_of(load_stored_topology(path, personality="2022")) == settings_of(started)
     assert changed.timing.threshold == in_2016
-    assert 'personality was "2022" and is now "2016"' in differences(started, changed)
+    changes = compare(settings_of(started), settings_of(changed))
+    assert 'personality was "2022" and is now "2016"' in map(str, changes)

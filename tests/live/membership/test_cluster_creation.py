@@ -9,6 +9,8 @@ from cli.io.client import Client
 from lab.cluster import ANY_PORT
 from lab.containers.bootstrap import form_at, form_once
 from lab.containers.demo import hvlab
+from lab.containers.readiness import until_ready
+from lab.deploy.applied import replace_topology
 from lab.deploy.launch import Programs
 from lab.deploy.supervisor import start_lab, stop_lab
 from lab.home import Home
@@ -73,7 +75,7 @@ async def test_first_start_is_resumed_and_never_restores_what_was_deleted(tmp_pa
             if interrupt_at in line:
                 raise Interrupted
 
-        await form_once(record.api, topology, note, progress)
+        await form_once(record.api, topology, note, progress, record.state_dir)
         return [row["name"] for row in await api.get("/vms")]
 
     async def delete(vm):
@@ -89,5 +91,13 @@ async def test_first_start_is_resumed_and_never_restores_what_was_deleted(tmp_pa
         assert [row["name"] for row in await api.get("/volumes")] == ["Volume1"]
         await delete("second")
         assert await start() == []
+
+        topology = parse_topology(LAB.replace("idler", "third") + "strict: true\n")
+        replace_topology(record.state_dir, topology)
+        assert await start() == ["third"]
+        lines = []
+        await until_ready(api, lines.append, record.state_dir)
+        assert lines[-2].startswith("Not applied: strict")
+        assert "ready" not in lines[-1]
     finally:
         await stop_lab(record)

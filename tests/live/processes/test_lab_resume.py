@@ -129,6 +129,53 @@ def test_no_acknowledged_write_is_lost_when_all_processes_are_killed(make_cli):
             assert wait_for_steps(cli, vm, 1) >= count, (number, vm)
 
 
+def test_writing_guest_is_undisturbed_while_the_lab_follows_its_file(make_cli):
+    text = WITH_SAN.replace("threshold: 5", "threshold: 15").replace("true", "true, rate: 1Gbit/s")
+    text += "vms:\n  books: {memory: 1MiB, disk: 4MiB, workload: 'ledger:rate=20/s'}\n"
+    cli = make_cli(text)
+    up(cli)
+    before = cli.data("vm", "show", "books")
+    stored = cli.home.lab("r").topology_path
+    first = stored.read_text()
+    text = text.replace("1Gbit/s", "80Mbit/s").replace("64MiB}}", "64MiB}, node3: }")
+    text += "  new: {memory: 8MiB, disk: 1MiB, node: node3}\n"
+    with_lun = text.replace("volume}", "volume}, {name: d2, size: 64MiB, use: volume}")
+
+    for refused, words in {
+        text + "  bad: {memory: 1MiB, node: node9}": "node9",
+        text + "  bad: {memory: 1MiB, iso: absent.iso}": "absent.iso",
+        text + "personality: 2022": "personality",
+        with_lun: "hvlab down --keep --name r",
+    }.items():
+        cli.topology.write_text(refused)
+        code, _, err = cli.call("up", str(cli.topology))
+        assert code != 0
+        assert words in err
+        assert stored.read_text() == first
+
+    cli.topology.write_text(text)
+    assert len(up(cli)["changes"]) == 3
+    assert cli.data("up", "--name", "r", code=1)["error"]["code"] == "lab-running"
+    assert cli.data("network", "list")[0]["rate_bytes_per_s"] == 10**7
+    assert cli.data("vm", "show", "new")["node"] == "node3"
+    assert cli.data("migrate", "new", "--to", "node1")["total_s"] > 0.7  # 8 MiB at the new rate
+    after = cli.data("vm", "show", "books")
+    assert after["epoch"] == before["epoch"]
+    count = wait_for_steps(cli, "books", after["steps"] + 1)
+
+    # A stopped lab takes a LUN, and does without its relay. A VM that the file drops stays.
+    cli.data("down", "--keep")
+    cli.topology.write_text(
+        with_lun.replace(", rate: 80Mbit/s", "").replace("  books", "  # books")
+    )
+    error = cli.data("up", str(cli.topology), code=2)["error"]
+    assert "vms.books was removed" in error["message"]
+    assert states(cli) == {"r": "running"}
+    assert len(cli.data("csv", "list")) == 2
+    assert running_vms(cli) == {"books": True, "new": True}
+    assert entries_on_disk(cli).keys() >= {(before["seed"], n) for n in range(1, count + 1)}
+
+
 def test_plain_up_names_a_kept_lab_and_resuming_that_restores_its_offline_witness(make_cli):
     cli = make_cli(PLAIN + "quorum: {witness: {share: w}}\n")
     up(cli)
@@ -168,7 +215,7 @@ def test_only_down_and_fresh_delete_a_lab(make_cli):
     cli.topology.write_text(WITH_VM.replace("node2", "node3"))
     code, _, err = cli.call("up", str(cli.topology))
     assert code == 2
-    assert "nodes.node2 was removed; nodes.node3 was added" in err
+    assert "nodes.node2 was removed" in err
     cli.topology.write_text(WITH_VM)
 
     # A resume that fails keeps the folder.

@@ -54,30 +54,24 @@ class UdpEndpoint(asyncio.DatagramProtocol):
 class UdpProxy:
     """All UDP endpoints of one network."""
 
-    def __init__(self, listeners: list[Listener], switch: Switch) -> None:
-        self._listeners, self._switch = (
-            [listener for listener in listeners if not listener.is_stream],
-            switch,
-        )
-        self._hosts = {listener.behind: listener.host for listener in listeners}
+    def __init__(self, switch: Switch) -> None:
+        self._switch = switch
+        self._hosts: dict[str, str] = {}
         self.by_host: dict[tuple[str, int], UdpEndpoint] = {}
 
     def host_at(self, address: str) -> str | None:
         return self._hosts.get(address)
 
-    async def open(self) -> None:
+    async def listen(self, listener: Listener) -> None:
+        sock = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
+        sock.setblocking(False)
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, BUFFER_BYTES)
+        sock.bind((listener.address, listener.port))
+        endpoint = UdpEndpoint(listener, self._switch, self)
         loop = asyncio.get_running_loop()
-        for listener in self._listeners:
-            sock = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
-            sock.setblocking(False)
-            sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, BUFFER_BYTES)
-            sock.bind((listener.address, listener.port))
-            endpoint = UdpEndpoint(listener, self._switch, self)
-            endpoint.transport, _ = await loop.create_datagram_endpoint(
-                lambda endpoint=endpoint: endpoint,  # type: ignore[misc]
-                sock=sock,
-            )
-            self.by_host[listener.host, listener.port] = endpoint
+        endpoint.transport, _ = await loop.create_datagram_endpoint(lambda: endpoint, sock=sock)
+        self._hosts[listener.behind] = listener.host
+        self.by_host[listener.host, listener.port] = endpoint
 
     def close(self) -> None:
         for endpoint in self.by_host.values():

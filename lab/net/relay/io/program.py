@@ -8,14 +8,9 @@ import selectors
 import signal
 import sys
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from lab.net.fabric.layout import VmNetwork
-from lab.net.relay.io.relay import Relay
-from lab.net.relay.plan import Listener
-
-if TYPE_CHECKING:
-    from lab.topology.topology import Topology
+from lab.net.relay.io.relay import ReadFiles, Relay
 
 
 class PreciseSelector(selectors.EpollSelector):
@@ -32,25 +27,23 @@ class PreciseSelector(selectors.EpollSelector):
 
 
 def run(
-    topology: "Topology",
-    listeners: list[Listener] | None,
+    read_files: ReadFiles,
     vm_networks: list[VmNetwork],
     control: Path,
     ready_fd: int | None,
 ) -> None:
     """Forward traffic until SIGTERM or SIGINT. Raises OSError if an address cannot be bound.
 
-    If `listeners` is None, the relay runs in a netns switch and forwards diverted frames.
+    Without listeners, the relay runs in a netns switch and forwards diverted frames.
     """
     with asyncio.Runner(
         loop_factory=lambda: asyncio.SelectorEventLoop(PreciseSelector())
     ) as runner:
-        runner.run(_serve(topology, listeners, vm_networks, control, ready_fd))
+        runner.run(_serve(read_files, vm_networks, control, ready_fd))
 
 
 async def _serve(
-    topology: "Topology",
-    listeners: list[Listener] | None,
+    read_files: ReadFiles,
     vm_networks: list[VmNetwork],
     control: Path,
     ready_fd: int | None,
@@ -58,7 +51,8 @@ async def _serve(
     stop = asyncio.Event()
     for number in (signal.SIGTERM, signal.SIGINT):
         asyncio.get_running_loop().add_signal_handler(number, stop.set)
-    relay = Relay(topology, listeners, topology.name, vm_networks)
+    topology, listeners = read_files()
+    relay = Relay(topology, listeners, topology.name, vm_networks, read_files)
     await relay.open(control)
     try:
         _notify_ready(ready_fd, {"pid": os.getpid(), "doors": len(listeners or ())})

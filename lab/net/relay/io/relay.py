@@ -2,17 +2,18 @@
 
 Requests and replies are single lines of JSON. `{"do": "hurt", "faults": [...]}` replaces the active
 faults, `{"do": "hits"}` returns how many packets each has matched since, and `{"do": "counters"}`
-returns the packet counters.
+returns the packet counters. `{"do": "reload"}` reads the topology and the listeners again.
 """
 
 import asyncio
 import contextlib
 import dataclasses
 import json
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from lab.errors import LabError
 from lab.net.fabric.layout import VmNetwork
 from lab.net.netns.relayed import relay_topology
 from lab.net.relay.faults import Fault, load
@@ -32,6 +33,8 @@ if TYPE_CHECKING:
 
 REQUEST_BYTES_MAX = 64 * 1024
 
+ReadFiles = Callable[[], tuple["Topology", list[Listener] | None]]
+
 
 class Relay:
     """A lab's listeners, the links between them and the virtual switches of its VMs.
@@ -45,23 +48,21 @@ class Relay:
         listeners: list[Listener] | None,
         seed: str = "",
         vm_networks: Sequence[VmNetwork] = (),
+        read_files: ReadFiles | None = None,
     ) -> None:
         in_switch = listeners is None
         modelled = relay_topology(topology) if in_switch else topology
         self.switch = Switch(NetworkModel(modelled, seed, are_counted=not in_switch))
         self._frames = FrameForwarder(topology, self.switch) if in_switch else None
-        self._udp_proxies: list[UdpProxy] = []
+        self._udp_proxies: dict[str, UdpProxy] = {}
         self._acceptors: list[TcpAcceptor] = []
-        listeners, gate = listeners or [], OwnerGate()
-        for network in dict.fromkeys(listener.network for listener in listeners):
-            on_network = [listener for listener in listeners if listener.network == network]
-            hosts = {listener.behind: (listener.host, listener.address) for listener in on_network}
-            self._udp_proxies.append(UdpProxy(on_network, self.switch))
-            self._acceptors += [
-                TcpAcceptor(listener, hosts, self.switch, gate)
-                for listener in on_network
-                if listener.is_stream
-            ]
+        self._first_listeners = listeners or []
+        self._listening: set[Listener] = set()
+        self._hosts: dict[str, dict[str, tuple[str, str]]] = {}
+        """By network and backend address: each host's name and address. Acceptors share it."""
+
+        self._gate = OwnerGate()
+        self._read_files = read_files
         self._vm_ports = [VmPorts(network) for network in vm_networks]
         self._server: asyncio.Server | None = None
         self._baselines: list[tuple[Fault, int]] = []
@@ -70,20 +71,46 @@ class Relay:
     async def open(self, control: Path) -> None:
         if self._frames is not None:
             self._frames.open()
-        for proxy in self._udp_proxies:
-            await proxy.open()
-        for acceptor in self._acceptors:
-            await acceptor.open()
+        await self._listen(self._first_listeners)
         for ports in self._vm_ports:
             await ports.open()
         self._server = await start_unix_server(self._serve, control, limit=REQUEST_BYTES_MAX)
+
+    async def _listen(self, listeners: Sequence[Listener]) -> None:
+        """Open the listeners that are not open yet."""
+        for listener in listeners:
+            hosts = self._hosts.setdefault(listener.network, {})
+            hosts[listener.behind] = (listener.host, listener.address)
+        for listener in listeners:
+            if listener in self._listening:
+                continue
+            network = listener.network
+            if listener.is_stream:
+                acceptor = TcpAcceptor(listener, self._hosts[network], self.switch, self._gate)
+                self._acceptors.append(acceptor)
+                await acceptor.open()
+            else:
+                await self._udp_proxies.setdefault(network, UdpProxy(self.switch)).listen(listener)
+            self._listening.add(listener)
+
+    async def _reload(self, read_files: ReadFiles) -> dict[str, Any]:
+        try:
+            topology, listeners = await asyncio.to_thread(read_files)
+            modelled = relay_topology(topology) if listeners is None else topology
+            faults = [fault for fault, _ in self._baselines]
+            self.switch.wires.follow(modelled, faults, self.switch.now())
+            self.switch.deliver_due()
+            await self._listen(listeners or ())
+        except (LabError, OSError, ValueError) as exc:
+            return {"error": f"cannot follow the topology: {exc}"}
+        return {}
 
     async def close(self) -> None:
         if self._server is not None:
             self._server.close()
         if self._frames is not None:
             self._frames.close()
-        for proxy in self._udp_proxies:
+        for proxy in self._udp_proxies.values():
             proxy.close()
         for acceptor in self._acceptors:
             await acceptor.close()
@@ -93,9 +120,16 @@ class Relay:
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         with contextlib.suppress(ConnectionError, asyncio.LimitOverrunError, ValueError):
             while line := await reader.readline():
-                writer.write(json.dumps(self.handle_request(line)).encode() + b"\n")
+                writer.write(json.dumps(await self._reply(line)).encode() + b"\n")
                 await writer.drain()
         writer.close()
+
+    async def _reply(self, line: bytes) -> dict[str, Any]:
+        with contextlib.suppress(ValueError):
+            match json.loads(line):
+                case {"do": "reload", **options} if self._read_files is not None:
+                    return {} if options.get("dry_run") else await self._reload(self._read_files)
+        return self.handle_request(line)
 
     def handle_request(self, line: bytes) -> dict[str, Any]:
         """Return the reply to a request line. For an invalid request it has an `error` key."""

@@ -1,4 +1,7 @@
-from lab.deploy.differences import differences
+import functools
+import itertools
+
+from lab.topology.changes import Kind, compare, settings_of, with_change
 from lab.topology.topology import builtin, builtin_names, dump_topology, parse_topology
 
 TEXT = """\
@@ -7,6 +10,10 @@ networks: {lan: {subnet: 10.0.1.0/24}}
 nodes: {a: {memory: 1GiB}, b: {}}
 san: {networks: [lan], chap: {name: me, secret: first-secret}, luns: [{name: d1, size: 64MiB}]}
 """
+
+
+def differences(before, now):
+    return list(map(str, compare(settings_of(before), settings_of(now))))
 
 
 def after(old, new):
@@ -23,13 +30,29 @@ def test_spelling_and_explicit_defaults_do_not_count():
 
 
 def test_changes_are_named_with_both_values():
-    assert after("64MiB", "128MiB") == ['san.luns.0.size was "64MiB" and is now "128MiB"']
+    assert after("64MiB", "128MiB") == ['san.luns.d1.size was "64MiB" and is now "128MiB"']
     assert after("b: {}", "c: {}") == ["nodes.b was removed", "nodes.c was added"]
 
 
 def test_order_of_nodes_counts():
     changes = after("a: {memory: 1GiB}, b: {}", "b: {}, a: {memory: 1GiB}")
     assert changes == ["nodes are in another order (was a, b)"]
+
+
+def test_node_that_is_not_added_last_moves_the_others():
+    assert after("b: {}", "c: {}, b: {}")[-1] == "nodes are in another order (was a, b)"
+
+
+def test_unknown_key_is_a_change_that_no_lab_follows():
+    (change,) = compare({"nodes": {"a": {}}}, {"nodes": {"a": {"colour": "red"}}})
+
+    assert change.kind is Kind.FIXED
+
+
+def test_changes_lead_from_each_topology_to_each_other():
+    topologies = [settings_of(builtin(name)) for name in builtin_names()]
+    for before, now in itertools.permutations(topologies, 2):
+        assert compare(functools.reduce(with_change, compare(before, now), before), now) == []
 
 
 def test_secret_is_not_shown():

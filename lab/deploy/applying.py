@@ -1,0 +1,386 @@
+"""Give an existing cluster the changes of its topology. Its programs already run with them.
+
+Only edited keys are touched, so what commands have changed elsewhere stays. Each change is recorded
+once it is applied, and is idempotent until then. Nothing here deletes or stops anything.
+"""
+
+import contextlib
+import shlex
+from collections.abc import Awaitable, Callable, Mapping
+from dataclasses import dataclass, replace
+from functools import partial
+from typing import Any
+
+from cli.errors import CliError, RequestRefused
+from cli.io.client import Client
+from cli.paths import path
+from coordinator.store.group_properties import GROUP, RESOURCE
+from coordinator.store.group_rows import CONFIGURATION, MACHINE, default_name
+from lab.deploy.applied import Applied
+from lab.deploy.form_disks import with_retry
+from lab.deploy.provisioning import CONTENT_STEPS, Provisioner
+from lab.errors import LabError
+from lab.polling import until
+from lab.topology.changes import Change, Kind, compare, settings_of, with_change
+from lab.topology.roles import ROLE_KEYS
+from lab.topology.rules import rule_requests, sites_of
+from lab.topology.san import volume_names
+from lab.topology.topology import Topology
+from protocol.api.vms import Vm
+from protocol.error_codes import ErrorCode
+from protocol.names import VmName
+from protocol.naming import NameIndex, same_name
+from protocol.vm_settings.host import CLUSTER_DEFAULTS, HOST_SETTINGS
+from protocol.vm_settings.table import SETTINGS
+
+JOIN_TIMEOUT_S = 60.0
+HEARTBEAT_PROPERTIES = {"delay": "SameSubnetDelay", "threshold": "SameSubnetThreshold"}
+STEPS_WITHOUT_VMS = ("add_disks", "set_sites", "create_rules", "pause_nodes")
+
+
+@dataclass(frozen=True, slots=True)
+class Applier:
+    """Takes a cluster from `applied` to the provisioner's topology."""
+
+    provisioner: Provisioner
+    applied: Applied
+    save: Callable[[Applied | None], None]
+    again: str
+    """The command that makes the next attempt."""
+
+    @property
+    def _api(self) -> Client:
+        return self.provisioner.api
+
+    @property
+    def _topology(self) -> Topology:
+        return self.provisioner.topology
+
+    async def apply(self) -> list[Change]:
+        """Return the changes that were applied. The others are in `applied.problems`."""
+        applied = self.applied
+        await self._forget_absent_vms()
+        changes = sorted(self._changes(), key=_rank)
+        done = []
+        problems = []
+        for change in changes:
+            self._tell(str(change))
+        for change in changes:
+            step = change.look_up(_STEPS) or Applier._leave_to_programs
+            try:
+                await step(self, change)
+            except (CliError, LabError) as error:
+                problems.append(f"{change}: {str(error).rstrip('.')}")
+                continue
+            if step is not Applier._create_vm:  # that records the settings with which it began
+                applied.settings = with_change(applied.settings, change)
+            self.save(applied)
+            done.append(change)
+        applied.problems = problems
+        self.save(applied if problems else None)
+        return done
+
+    def _changes(self) -> list[Change]:
+        wanted = settings_of(self._topology)
+        unfinished = [
+            Change(("vms", name), None, wanted["vms"][name], "added")
+            for name in self.applied.unfinished_vms
+            if name in self._topology.vms
+        ]
+        return compare(self.applied.settings, wanted) + unfinished
+
+    async def _forget_absent_vms(self) -> None:
+        """Let a VM count as new if it was never created, or was deleted to be replaced."""
+        applied = self.applied
+        for name in {*applied.unfinished_vms, *applied.replaceable_vms}:
+            if await self._find_vm(name) is None:
+                applied.settings.get("vms", {}).pop(name, None)
+                applied.unfinished_vms = [vm for vm in applied.unfinished_vms if vm != name]
+        applied.replaceable_vms = []
+
+    def _tell(self, message: str) -> None:
+        self.provisioner.note(f"{self._topology.name}: {message}")
+
+    def _provisioner_with(self, **sections: Any) -> Provisioner:
+        """Return a provisioner for a topology in which these sections are replaced."""
+        return replace(self.provisioner, topology=self._topology.model_copy(update=sections))
+
+    async def _leave_to_programs(self, change: Change) -> None:
+        if change.kind is Kind.FIXED:
+            await self._refuse(change)
+
+    async def _refuse(self, _change: Change) -> None:
+        raise LabError("only a new lab takes this from the file: undo the edit")
+
+    async def _require_gone(self, change: Change) -> None:
+        section, name = change.path
+        if name in NameIndex(row["name"] for row in await self._api.get(_route(section))):
+            raise LabError("up deletes nothing: remove it from the cluster, or undo the edit")
+
+    # ---- The cluster and its networks
+
+    async def _set_property(self, change: Change) -> None:
+        section, key = change.path
+        name = HEARTBEAT_PROPERTIES[key] if section == "timing" else key
+        timing = self._topology.timing
+        values = {row["name"]: row["default"] for row in await self._api.get("/cluster/properties")}
+        values["Name"] = self._topology.name
+        values["SameSubnetDelay"] = round(timing.delay * 1000)
+        values["SameSubnetThreshold"] = timing.threshold
+        values |= self._topology.properties
+        await self._api.patch("/cluster/properties", {name: values.get(name)})
+        # The property has replaced the nodes' own values, which a first start sets after it.
+        keys = {key for key, default in CLUSTER_DEFAULTS.items() if default == name}
+        for node in await self._members() & self._topology.nodes.keys():
+            if own := self._topology.nodes[node].model_dump(include=keys, exclude_defaults=True):
+                await self._api.patch(path("nodes", node, "settings"), own)
+
+    async def _rename_network(self, change: Change) -> None:
+        name = change.path[1]
+        shown = self._topology.networks[name].display_name
+        if shown or change.before:
+            await self._api.post(path("networks", name, "rename"), {"name": shown or name})
+
+    async def _set_migration_networks(self, _change: Change) -> None:
+        lists = self._topology.migration_networks.model_dump(exclude_defaults=True)
+        await self._api.put("/migration-networks", {**lists, "fallback": bool(lists)})
+
+    # ---- Nodes
+
+    async def _members(self) -> set[str]:
+        return {row["name"] for row in await self._api.nodes()}
+
+    async def _add_node(self, change: Change) -> None:
+        name = change.path[1]
+        await self._leave_to_programs(change)
+        if name not in self._topology.members:
+            return
+        if name not in await self._members():
+            await with_retry(partial(self._api.post, "/nodes", {"node": name}))
+        await until(f"{name} did not come up", partial(self._takes_vms, name), JOIN_TIMEOUT_S)
+        await self._provisioner_with(nodes={name: self._topology.nodes[name]}).configure_nodes()
+        if site := sites_of(self._topology).get(name):
+            sites = (await self._api.get("/sites"))["sites"]
+            await self._api.put("/sites", {"sites": sites | {name: site}})
+        if self._topology.quorum.witness and not self._topology.quorum.mode:
+            mode = (await self._api.get("/quorum"))["mode"]
+            self._tell(f"the quorum mode stays {mode}: hvlab quorum set changes it")
+
+    async def _takes_vms(self, name: str) -> bool | None:
+        """Return True once the node has its lease, and reaches the volumes that are online."""
+        usable = ("direct", "redirected")
+        for volume in await self._api.get("/volumes"):
+            users = {entry["node"] for entry in volume["nodes"] if entry["access"] in usable}
+            if volume["state"] in usable and name not in users:
+                return None
+        nodes = await self._api.nodes()
+        return any(row["name"] == name and row["lease_s"] for row in nodes) or None
+
+    async def _set_node(self, change: Change) -> None:
+        _, name, key = change.path
+        value = getattr(self._topology.nodes[name], key)
+        if change.now is None and key in CLUSTER_DEFAULTS:
+            rows = await self._api.get("/cluster/properties")
+            value = {row["name"]: row["value"] for row in rows}.get(CLUSTER_DEFAULTS[key], value)
+        if key == "weight":
+            await with_retry(partial(self._api.patch, path("nodes", name), {key: value}))
+        else:
+            await self._api.patch(path("nodes", name, "settings"), {key: value})
+
+    # ---- Storage
+
+    async def _add_luns(self, change: Change) -> None:
+        san = self._topology.san
+        assert san is not None
+        if change.before is not None and change.now != "volume":
+            raise LabError("up takes no disk out of use: undo the edit")
+        luns = [lun for lun in san.luns if change.path[2:3] in ((), (lun.name,))]
+        await self._provisioner_with(san=san.model_copy(update={"luns": luns})).add_disks()
+        actual = {row["disk_id"]: row["name"] for row in await self._api.get("/volumes")}
+        for lun, expected in volume_names(self._topology).items():
+            name = actual.get(self.provisioner.luns[lun], expected)
+            if name != expected:
+                self._tell(f"the volume on {lun} is {name}, and would be {expected} in a new lab")
+
+    async def _name_volume(self, change: Change) -> None:
+        lun = change.path[2]
+        name = volume_names(self._topology).get(lun)
+        for row in await self._api.get("/volumes"):
+            if row["disk_id"] == self.provisioner.luns[lun] and name not in (None, row["name"]):
+                await self._api.post(path("volumes", row["name"], "rename"), {"name": name})
+
+    async def _create_vhd(self, change: Change) -> None:
+        location = change.path[1]
+        await self._provisioner_with(vhds={location: self._topology.vhds[location]}).create_vhds()
+
+    # ---- VMs
+
+    async def _find_vm(self, name: str) -> Vm | None:
+        return next((row for row in await self._api.vms() if same_name(row["name"], name)), None)
+
+    async def _require_vm(self, name: str) -> Vm:
+        if (row := await self._find_vm(name)) is None:
+            raise LabError("the VM has been deleted or renamed: remove it from the file")
+        return row
+
+    async def _create_vm(self, change: Change) -> None:
+        name = change.path[1]
+        applied = self.applied
+        if name not in applied.unfinished_vms:
+            if await self._find_vm(name) is not None:
+                raise LabError("the cluster has another VM of this name: rename one of them")
+            applied.unfinished_vms.append(name)
+            applied.settings = with_change(applied.settings, change)
+            self.save(applied)
+        provisioner = self._provisioner_with(vms={name: self._topology.vms[name]}, vhds={})
+        await replace(provisioner, journal=set(STEPS_WITHOUT_VMS)).run_steps(CONTENT_STEPS)
+        applied.unfinished_vms.remove(name)
+
+    async def _set_vm(self, change: Change) -> None:
+        name, key = change.path[1:3]
+        await self._require_vm(name)
+        vm = self._topology.vms[name]
+        before = self.applied.settings["vms"][name]
+        now = settings_of(self._topology.model_copy(update={"vms": {name: vm}}))["vms"][name]
+        edited = {
+            other: SETTINGS[other].default if value is None else value
+            for other, value in vm
+            if other in SETTINGS and before.get(other) != now.get(other)
+        }
+        if len(edited) > 1:  # some are valid only together, such as the limits of dynamic memory
+            with contextlib.suppress(RequestRefused):
+                await self._api.patch(path("vms", name), edited)
+                return
+        try:
+            await self._api.patch(path("vms", name), {key: edited[key]})
+        except RequestRefused as refusal:
+            if refusal.code == ErrorCode.FIXED_SETTING:
+                await self._advise_replacement(change)
+            if refusal.code != ErrorCode.VM_ON:
+                raise
+            raise LabError(
+                f"the VM must be off: run {_command('vm shut-down', name)}, {self.again} and "
+                f"{_command('vm start', name)}. Its disks are kept"
+            ) from refusal
+
+    async def _set_role(self, change: Change) -> None:
+        _, name, part, key = change.path
+        await self._require_vm(name)
+        if part == "group":
+            route = path("groups", name)
+            default = GROUP[key].default
+        else:
+            resource = MACHINE if part == "resource" else CONFIGURATION
+            route = path("resources", default_name(VmName(name), resource))
+            default = RESOURCE[key].default
+        value = default if change.now is None else change.now
+        await self._api.patch(route, {"settings": {key: value}})
+
+    async def _require_node(self, change: Change) -> None:
+        name = change.path[1]
+        row = await self._require_vm(name)
+        if change.now not in (None, row["node"]):
+            move = _command("migrate" if row["running"] else "vm move", name)
+            raise LabError(f"up moves no VM: run {move} --to {change.now}")
+
+    async def _require_power(self, change: Change) -> None:
+        name = change.path[1]
+        should_run = self._topology.vms[name].start
+        if ((await self._require_vm(name))["wish"] == "on") != should_run:
+            command = _command("vm start" if should_run else "vm stop", name)
+            raise LabError(f"up starts and stops no existing VM: run {command}")
+
+    async def _require_deleted(self, change: Change) -> None:
+        name = change.path[1]
+        if await self._find_vm(name) is not None:
+            raise LabError(f"up deletes no VM: undo the edit, or run {_command('vm delete', name)}")
+
+    async def _advise_replacement(self, change: Change) -> None:
+        name = change.path[1]
+        await self._require_vm(name)
+        self.applied.replaceable_vms.append(name)
+        raise LabError(
+            "only a new VM takes this from the file: undo the edit, or give up the VM and its "
+            f"data with {_command('vm delete', name)} and run {self.again}"
+        )
+
+    # ---- Affinity rules and group sets
+
+    async def _create_rule(self, change: Change) -> None:
+        """Create a rule or a set, and before it the new sets that it may depend on."""
+        section, name = change.path
+        route = _route(section)
+        existing = NameIndex(row["name"] for row in await self._api.get(route))
+        known = self.applied.settings.get(section, {})
+        bodies = {body["name"]: body for at, body in rule_requests(self._topology) if at == route}
+        for provider in bodies[name].get("providers", ()):
+            provider = NameIndex(bodies).resolve(provider)
+            if provider not in known:
+                await self._create_rule(replace(change, path=(section, provider)))
+        if name not in existing:
+            await self._api.post(route, bodies[name])
+
+    async def _set_rule(self, change: Change) -> None:
+        section, name, key = change.path
+        value = getattr(self._topology, section)[name].model_dump(mode="json")[key]
+        body = {key: value}
+        if isinstance(value, list):
+            rows = await self._api.get(_route(section))
+            members = NameIndex(
+                member for row in rows if same_name(row["name"], name) for member in row[key]
+            )
+            before = change.before or []
+            added = [member for member in value if member not in before]
+            removed = [member for member in before if member not in NameIndex(value)]
+            body = {
+                f"add_{key}": [member for member in added if member not in members],
+                f"remove_{key}": [member for member in removed if member in members],
+            }
+        await self._api.patch(_route(section) + path(name), body)
+
+
+_STEPS: Mapping[str, Callable[[Applier, Change], Awaitable[None]]] = {
+    "timing": Applier._set_property,
+    "properties": Applier._set_property,
+    "networks.* added": Applier._rename_network,
+    "networks.*.display_name": Applier._rename_network,
+    "migration_networks": Applier._set_migration_networks,
+    "nodes.* added": Applier._add_node,
+    "nodes reordered": Applier._leave_to_programs,
+    "nodes.* removed": Applier._require_gone,
+    **{f"nodes.*.{key}": Applier._set_node for key in ("weight", *HOST_SETTINGS)},
+    "san added": Applier._add_luns,
+    "san.luns.*.use": Applier._add_luns,
+    "san.luns.* added": Applier._add_luns,
+    "san.luns.*.folder": Applier._name_volume,
+    "vhds.* added": Applier._create_vhd,
+    "vhds": Applier._refuse,
+    **{f"vms.*.{key}": Applier._set_vm for key in SETTINGS},
+    **{f"vms.*.{key}": Applier._set_role for key in ROLE_KEYS},
+    "vms.*.node": Applier._require_node,
+    "vms.*.start": Applier._require_power,
+    "vms.* added": Applier._create_vm,
+    "vms.* removed": Applier._require_deleted,
+    "vms": Applier._advise_replacement,
+    "affinity_rules.* added": Applier._create_rule,
+    "affinity_rules.* removed": Applier._require_gone,
+    "affinity_rules": Applier._set_rule,
+    "group_sets.* added": Applier._create_rule,
+    "group_sets.* removed": Applier._require_gone,
+    "group_sets": Applier._set_rule,
+}
+"""In running order. A change takes the first step whose pattern it matches."""
+
+_RANKS = {pattern: rank for rank, pattern in enumerate(_STEPS, start=1)}
+
+
+def _rank(change: Change) -> int:
+    return change.look_up(_RANKS) or 0
+
+
+def _route(section: str) -> str:
+    return path(section.replace("_", "-"))
+
+
+def _command(words: str, vm: str) -> str:
+    return f"hvlab {words} {shlex.quote(vm)}"
