@@ -52,9 +52,14 @@ class Disruption:
     has_ended: bool
     """If not, `length_s` is its length so far."""
 
+    omits_boot: bool = False
+    """The guest does not report when it is ready, so this restart ends where its boot begins."""
+
     def __str__(self) -> str:
         node = f" on {self.node}" if self.node else ""
         length = f"{self.length_s:.3f} s{'' if self.has_ended else ' so far'}"
+        if self.omits_boot:
+            length += " and a boot of unknown length"
         return f"{self.vm}{node}: {self.kind} of {length} ({self.cause or 'cause unknown'})"
 
 
@@ -97,6 +102,9 @@ class Vm:
 
     disk_io: DiskIo | None = field(default=None, compare=False, repr=False)
     """Since it started on or moved to its node; None if it is off, has no disk or is not known."""
+
+    ready: bool | None = field(default=None, compare=False)
+    """Whether the guest has booted and its ports listen; None if that is not known."""
 
 
 @dataclass(frozen=True, slots=True)

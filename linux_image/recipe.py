@@ -78,6 +78,9 @@ SCRIPTS = {
     "etc/acpi/PWRF/00000080": "#!/bin/sh\nexec poweroff\n",
     # Init would end the programs only after this, when their files keep the disks mounted.
     "etc/shutdown": """#!/bin/sh
+rm -f /run/ready
+[ ! -p /run/integration ] || echo 1<>/run/integration
+[ ! -e /etc/stop-program ] || /etc/stop-program
 kill -TERM -1
 sleep 1
 for _ in 1 2 3 4; do grep -q ' /data ' /proc/mounts && ! umount /data && sleep 1; done 2>/dev/null

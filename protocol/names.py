@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from typing import NewType
 
 from protocol.processors import Processor
-from protocol.records import SETTING, STATE, Inline, Mandatory, Positional
+from protocol.records import NOT_STORED, SETTING, STATE, Inline, Mandatory, Positional
 from protocol.revisions import added_in
 from protocol.vm_settings.adapters import Adapter
 from protocol.vm_settings.drives import DvdDrive, HardDrive
@@ -468,6 +468,10 @@ class VmSpec:
     nodes_without_children: tuple[NodeName, ...] = field(
         default=(), compare=False, metadata={"optional": True}
     )
+    syncs_time: bool = field(
+        default=True, compare=False, metadata=NOT_STORED | added_in(5, advisory=True)
+    )
+    """In an order to a node: the VM's setting `time_sync_service`."""
 
     def folder_of(self, vm: VmName) -> VmName:
         """Return the name of the VM's folder. Volumes also record its epochs under this name."""

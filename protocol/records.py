@@ -27,6 +27,9 @@ SETTING = {"optional": True, "named": True, "exported": True}
 STATE = {"optional": True, "named": True}
 """Like `SETTING`, but the field is not exported."""
 
+NOT_STORED = {"stored": False}
+"""Marks a field that is only sent. A release would refuse its key in a row or a checkpoint."""
+
 
 def to_plain(value: Any) -> Any:
     """Return `value` as JSON data. A dataclass becomes an object without its default values."""
@@ -99,6 +102,7 @@ def _fields(kind: type, mark: str | None) -> dict[str, tuple[Any, Any]]:
         field.name: (hints[field.name], field.default)
         for field in dataclasses.fields(kind)
         if mark is None or field.metadata.get(mark)
+        if field.metadata.get("stored", True)
     }
 
 

@@ -18,3 +18,8 @@ def resumed(vm: VmName, node: NodeName, epoch: Epoch) -> LogEntry:
 def not_shut_down(vm: VmName, node: NodeName, epoch: Epoch, reason: str) -> LogEntry:
     text = f"The guest of {vm} did not shut down, and is turned off: {reason}."
     return LogEntry(EventId.VM_NOT_SHUT_DOWN, "warning", text, node, vm, epoch)
+
+
+def guest_ready(vm: VmName, node: NodeName, epoch: Epoch) -> LogEntry:
+    text = f"The guest of {vm} is ready on node {node}: its ports listen."
+    return LogEntry(EventId.GUEST_READY, "info", text, node, vm, epoch)

@@ -55,6 +55,7 @@ from coordinator.store.rows import AttemptRow
 from coordinator.txn.component import Component, Subscriptions
 from coordinator.txn.context import CoreContext
 from coordinator.txn.writer import Plan, WriteSet
+from coordinator.vms.guest_services import with_time_sync
 from coordinator.vms.reconciler import VmReconciler
 from coordinator.vms.stops import RecordStopped
 from protocol.failure_causes import cause_of_released_reason, fallback_of_released_reason
@@ -431,6 +432,7 @@ class Orchestrator(Component):
         if target is None or source is None or vm is None:
             return  # re-sent when the node reconnects, or aborted when it leaves
         cluster, move = self._context.cluster, moves.move_with(vm, row.id)
+        spec = spec_for_node(state, target.node, vm.spec if move is None else move.spec)
         message = Reserve(
             cluster,
             state.term,
@@ -438,7 +440,7 @@ class Orchestrator(Component):
             row.id,
             row.vm,
             row.epoch,
-            spec_for_node(state, target.node, vm.spec if move is None else move.spec),
+            with_time_sync(spec, vm),
             source,
             state.config.token(cluster, row.id),
             Verify(row.verify),

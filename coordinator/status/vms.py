@@ -82,6 +82,7 @@ def vm_data(state: CoreState, row: VmRow, stored: StoredVm) -> Vm:
         "dirty_bytes_per_s": now.dirty_bytes_per_s,
         **stored,
         "power_state": power_state,
+        "ready": _readiness(state, row, now.state),
         "guest_contact": contact,
         "heartbeat": contact if row.settings.heartbeat_service else contact and "Disabled",
         "guest_name": exchanged.name or None,
@@ -164,6 +165,14 @@ def _settings(state: CoreState, row: VmRow) -> VmSettings:
     settings["version"] = releases.version_of(state, row.settings)
     settings["critical_error_action"] = critical_error.action_of(state, row)
     return settings
+
+
+def _readiness(state: CoreState, row: VmRow, shown: ResourceState) -> bool | None:
+    if shown is not ResourceState.ONLINE:
+        return None if shown is ResourceState.UNKNOWN else False
+    if state.agents.by_incarnation(row.owner, row.owner_incarnation) is None:
+        return None  # its node may have died a moment ago
+    return True if row.spec.guest is None else row.is_ready
 
 
 def _guest_contact(

@@ -404,10 +404,15 @@ class VmRow(Record):
     mounts: tuple[Mount, ...] = ()
     """The mounts of its disks, which keep it from starting."""
 
+    is_ready: bool | None = None
+    """Whether the ports of its Linux guest listen, in this boot. None if the guest does not say."""
+
     def __post_init__(self) -> None:
         """Reset the fields whose condition has ended, so that no plan has to remember them."""
         if self.hot_plug is not None and not self.live:
             object.__setattr__(self, "hot_plug", None)
+        if self.is_ready is not None and not self.live:
+            object.__setattr__(self, "is_ready", None)
         if self.waiting_status is not None and not self.waiting:
             object.__setattr__(self, "waiting_status", None)
         if self.configuration is not ResourceState.ONLINE:

@@ -19,6 +19,7 @@ from coordinator.store.rows import VmRow
 from coordinator.txn.component import Component, Subscriptions
 from coordinator.txn.context import CoreContext
 from coordinator.vms.checkpoints.reconciler import CheckpointReconciler
+from coordinator.vms.guest_services import RecordReadiness, reported_readiness, with_time_sync
 from coordinator.vms.lifecycle import RecordStarted
 from coordinator.vms.live_changes import EndHotPlug, awaits_hot_plug, send_if_outdated
 from coordinator.vms.power import PowerReconciler
@@ -136,6 +137,8 @@ class VmReconciler(Component):
                 isolation.next_plan(state, row) if waits else FailOver(row.name, incarnation)
             )
             return
+        if row.spec.guest is not None and reported_readiness(state, row) != row.is_ready:
+            writer.put(RecordReadiness(row.name))
         agent = state.agents.by_incarnation(row.owner, incarnation)
         if agent is None or self._is_migrating(row.name, incarnation) or awaits_name(agent, row):
             self._monitor.forget(row.name)
@@ -253,7 +256,7 @@ class VmReconciler(Component):
                 *self._context.header(agent),
                 vm=row.name,
                 epoch=row.epoch,
-                spec=spec,
+                spec=with_time_sync(spec, row),
                 kept_epoch=kept_epoch,
             ),
         )

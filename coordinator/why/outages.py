@@ -12,6 +12,7 @@ from coordinator.why.causes import (
     rank_causes,
     to_evidence,
 )
+from protocol.api.vms import Vm
 from protocol.event_ids import EventId
 from protocol.timestamps import steady_at
 from protocol.units import format_duration
@@ -35,6 +36,7 @@ STAGES = {
     EventId.GROUP_OFFLINE: ("off", "It was off until a start was requested."),
     EventId.GROUP_MOVING: ("moving", "It was moving to another node."),
     EventId.GROUP_COMING_ONLINE: ("starting", "{node} started it."),
+    EventId.GROUP_ONLINE: ("booting", "Its guest had not yet reported that its ports listen."),
 }
 """The cause to which the time after each event is attributed."""
 
@@ -55,6 +57,7 @@ class Outage:
 
     events: tuple[Record, ...]
     until: float | None
+    omits_boot: bool = False
 
     @property
     def began_at(self) -> float:
@@ -63,20 +66,37 @@ class Outage:
         return steady_at(first, "at" if first.get("since") is None else "since")
 
 
-def last_outage(events: Sequence[Record]) -> Outage | None:
-    """Return the latest outage in one group's events (oldest first), or None if there is none."""
-    outage, current = None, list[Record]()
+def last_outage(events: Sequence[Record], is_booting: bool) -> Outage | None:
+    """Return the latest outage in one group's events (oldest first), or None if there is none.
+
+    It ends when the guest is ready. If the guest does not report that, it ends when it is online.
+    """
+    outage = None
+    current: list[Record] = []
+    reports_readiness = False
     for event in events:
-        if event["id"] == EventId.GROUP_ONLINE and current:
-            outage, current = Outage(tuple(current), steady_at(event)), []
-        elif event["id"] in (STAGES if current else OUTAGE_START_EVENTS):
+        is_online = bool(current) and current[-1]["id"] == EventId.GROUP_ONLINE
+        if event["id"] == EventId.GUEST_READY:
+            reports_readiness = True
+            if is_online:
+                outage = Outage(tuple(current), steady_at(event))
+                current = []
+        elif event["id"] in (STAGES if current and not is_online else OUTAGE_START_EVENTS):
+            if is_online and not reports_readiness:
+                current = []
             current.append(event)
-    return Outage(tuple(current), None) if current else outage
+    if not current:
+        return outage
+    if current[-1]["id"] == EventId.GROUP_ONLINE and not is_booting:
+        return Outage(tuple(current[:-1]), steady_at(current[-1]), omits_boot=True)
+    return Outage(tuple(current), None)
 
 
-def explain_downtime(name: str, log: Sequence[Record], now: float) -> Answer | None:
+def explain_downtime(vm: Vm, log: Sequence[Record], now: float) -> Answer | None:
     """Explain the VM's last outage. `log` has its events and the membership events."""
-    outage = last_outage([event for event in log if event["group"] == name])
+    is_linux = vm["guest"] == "linux"
+    own = [event for event in log if event["group"] == vm["name"]]
+    outage = last_outage(own, is_booting=is_linux and vm["ready"] is False)
     if outage is None:
         return None
     until = now if outage.until is None else outage.until
@@ -90,8 +110,12 @@ def explain_downtime(name: str, log: Sequence[Record], now: float) -> Answer | N
         evidence = tuple(dict.fromkeys((*known.evidence, to_evidence(event))))
         causes[code] = replace(known, seconds=seconds, evidence=evidence)
     prefix = "It has been down for" if outage.until is None else "Its last outage took"
+    unrecorded = _unrecorded(first, log)
+    if is_linux and outage.omits_boot:
+        prefix += " more than"
+        unrecorded += ("The boot is not included: the guest did not report when it was ready.",)
     message = f"{prefix} {format_duration(total_s)}. {first['text']}"
-    return rank_causes("downtime", message, total_s, causes.values(), _unrecorded(first, log))
+    return rank_causes("downtime", message, total_s, causes.values(), unrecorded)
 
 
 def _lease_wait_cause(lost: Record, log: Sequence[Record]) -> Cause:

@@ -24,7 +24,7 @@ def explain_vm(
     answers = (
         explain_state(vm, node, own),
         explain_placement(vm, attempts, own),
-        explain_downtime(vm["name"], log, now),
+        explain_downtime(vm, log, now),
         explain_lease_pause(vm, node, log),
     )
     summary = f"{vm['name']} is {vm['state']} on {vm['node']}."

@@ -47,6 +47,8 @@ class Disruption:
     cause: str | None = None
     node: str | None = None
     has_ended: bool = True
+    omits_boot: bool = False
+    """The guest does not report when it is ready, so this restart ends where its boot begins."""
 
     @property
     def until_s(self) -> float:
@@ -74,16 +76,18 @@ class _CopySpan:
         return set(self.copy.spans[-1].holds) if self.copy.spans else set()
 
 
-def find_disruptions(record: Record, outages: Iterable[Disruption] = ()) -> list[Disruption]:
+def find_disruptions(
+    record: Record, outages: Iterable[Disruption] = (), *, with_boots: bool = True
+) -> list[Disruption]:
     """Return the disruptions of all VMs, oldest first, also those that have not ended.
 
     A record has no clients. Their `outages` join the account, with the cause and node of the
-    disruption that explains them.
+    disruption that explains them. Whoever judges the cluster alone turns `with_boots` off.
     """
     end_s = max((line.at for line in record.lines), default=0.0)
     account: list[Disruption] = []
     for vm in record.copies:
-        account += _find_stops(record, vm, end_s)
+        account += _find_stops(record, vm, end_s, with_boots)
         account += _find_disk_stalls(record, vm)
     account += [_explain_outage(outage, account) for outage in outages]
     return sorted(account, key=lambda disruption: (disruption.at_s, disruption.vm))
@@ -158,7 +162,7 @@ def missed_arrivals(record: Record, vm: str) -> list[Event]:
     ]
 
 
-def _find_stops(record: Record, vm: str, end_s: float) -> Iterator[Disruption]:
+def _find_stops(record: Record, vm: str, end_s: float, with_boots: bool) -> Iterator[Disruption]:
     """Yield the pauses and restarts of a VM: the times between its spans, and after the last."""
     spans = _spans(record, vm)
     if not spans:
@@ -179,10 +183,31 @@ def _find_stops(record: Record, vm: str, end_s: float) -> Iterator[Disruption]:
             if stop.kind == "restart" or not may_have_run:
                 at_s = max(stop.at_s, start_s)
                 cause = _stop_cause(record, stop, last)
+                if with_boots and stop.kind == "restart" and after is not None:
+                    stop = _with_boot(stop, spans[spans.index(after) :])
                 yield replace(stop, at_s=at_s, length_s=stop.until_s - at_s, cause=cause)
         # A copy that wakes for a moment after its VM has failed over does not end the new span.
         if after is not None and after.span.ended_s >= last.span.ended_s:
             last = after
+
+
+def _with_boot(restart: Disruption, later: Sequence[_CopySpan]) -> Disruption:
+    """Extend a restart until its Linux guest is ready, or until the next restart begins."""
+    last = first = later[0]
+    if not first.copy.reports_ready:
+        return replace(restart, omits_boot=first.copy.reports_ready is False)
+    for each in later:  # it may migrate while it boots
+        if each.copy.epoch < first.copy.epoch:
+            continue  # the lost copy has woken for a moment
+        if each.copy.booted and each.lines is not first.lines:
+            return replace(restart, length_s=last.span.ended_s - restart.at_s)
+        if each.copy.ready_s is not None:
+            return replace(restart, length_s=each.copy.ready_s - restart.at_s)
+        if not each.copy.reports_ready:
+            return replace(restart, omits_boot=True)
+        last = each
+    has_ended = last.copy.does == "gone"
+    return replace(restart, length_s=last.span.ended_s - restart.at_s, has_ended=has_ended)
 
 
 def _aliases(record: Record, copy: Guest) -> Iterator[Guest]:
@@ -220,13 +245,13 @@ def _final_stop(record: Record, last: _CopySpan, end_s: float) -> Disruption | N
 
 
 def _stop_cause(record: Record, stop: Disruption, before: _CopySpan) -> str | None:
-    held_for = next((HOLD_CAUSES[hold] for hold in HOLD_CAUSES if hold in before.span.holds), None)
+    held_for = _hold_cause(before.span)
     if not held_for and any(
         line.frozen and stop.at_s <= line.at <= stop.until_s for line in before.lines
     ):
         return "frozen"
     if stop.kind == "pause":
-        return held_for or (HOST_OVERLOAD if _was_starved(stop, before.lines) else None)
+        return held_for or _cause_after_silence(stop, before)
     if held_for in ("lease-expired", "storage"):
         return held_for
     lost_s = min(before.copy.at, stop.until_s) + record.lab.late_s
@@ -242,6 +267,24 @@ def _stop_cause(record: Record, stop: Disruption, before: _CopySpan) -> str | No
         return "node-down"
     ids = {event.id for event in events}
     return next((cause for id_, cause in RESTART_CAUSES.items() if id_ in ids), held_for)
+
+
+def _hold_cause(span: Span) -> str | None:
+    return next((cause for hold, cause in HOLD_CAUSES.items() if hold in span.holds), None)
+
+
+def _cause_after_silence(pause: Disruption, before: _CopySpan) -> str | None:
+    """Explain a pause that began with a silent worker, by what took most of it.
+
+    A worker that is late on a busy host may find a hold when it wakes. That leaves an empty span.
+    """
+    newest = {span.number: span for line in before.lines for span in line.spans or ()}
+    held = newest.get(before.span.number + 1)
+    is_starved = _was_starved(pause, before.lines)
+    if held is None or held.began_s >= pause.until_s or held.ended_s > held.began_s:
+        return HOST_OVERLOAD if is_starved else None
+    is_mostly_silence = held.began_s - pause.at_s > pause.length_s / 2
+    return HOST_OVERLOAD if is_starved and is_mostly_silence else _hold_cause(held)
 
 
 def _was_starved(pause: Disruption, lines: Sequence[Guest]) -> bool:

@@ -93,7 +93,13 @@ class Guest(Line):
 
     frozen: bool | None = None
     starved_s: float | None = None
-    """How long the worker has waited for a processor of the host, in total."""
+    """How long the worker and its QEMU have waited for a processor of the host, in total."""
+
+    reports_ready: bool | None = None
+    """Whether a Linux guest says when its ports listen. None for a guest that needs no boot."""
+
+    ready_s: float | None = None
+    """When they first listened in this copy."""
 
     disk_since_s: float | None = None
     """When the oldest unanswered disk request was submitted."""

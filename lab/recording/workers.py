@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Literal
 
-from agent.vm.io.control_block import LeasePage, WorkerState
+from agent.vm.io.control_block import LeasePage, Readiness, WorkerState
 from lab.checker.record import Guest, Line, Span
 from lab.deploy.worker_probe import WorkerProbe, all_workers, open_shared
 from lab.home import LabRecord
@@ -124,7 +124,9 @@ class WorkerRecorder:
         held, slowed = bool(control.command.holds & Hold.ATTEMPT), control.throttle
         # A guest that has just started publishes its step count at its first step boundary.
         has_steps = control.beat_ns >= control.changed_ns
+        readiness = control.readiness
         fields = (
+            readiness,
             state,
             since_s,
             control.epoch,
@@ -139,7 +141,11 @@ class WorkerRecorder:
         copy.last_written, copy.written_s = fields, now_s
         lease = self._leases.get(self._agents.get(worker.node, worker.process))
         if state != "gone":
-            copy.starved_s = max(copy.starved_s, run_queue_wait_s(worker.process.pid))
+            # A worker that waits for an answer of QEMU is as late as QEMU's main thread.
+            pids = filter(None, (worker.process.pid, control.tracked_pid))
+            copy.starved_s = max(copy.starved_s, sum(map(run_queue_wait_s, pids)))
+        ready_s = worker.to_boottime_s(control.ready_ns / 1e9) + self._offset_s
+        has_boot = readiness is not Readiness.NO_BOOT
         guest = Guest(
             at=now_s + self._offset_s,
             vm=worker.vm,
@@ -157,6 +163,8 @@ class WorkerRecorder:
             spans=self._read_spans(copy),
             booted=control.is_boot,
             frozen=copy.is_frozen or None,
+            reports_ready=readiness is not Readiness.UNKNOWN if has_boot else None,
+            ready_s=ready_s if readiness is Readiness.READY else None,
             starved_s=copy.starved_s,
             disk_since_s=None if state == "gone" else copy.accesses.waiting_since_s(),
         )

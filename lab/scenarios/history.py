@@ -122,7 +122,7 @@ def build_history(
         for guest, span in find_spans(record)
         if span.ended_s >= began_s
     )
-    account = find_disruptions(record, outages)
+    account = find_disruptions(record, outages, with_boots=False)
     return History(
         duration_s=duration_s,
         spans=tuple(spans),

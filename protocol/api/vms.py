@@ -176,6 +176,7 @@ class Vm(StoredVm):
     ]
     running: bool
     holds: list[str]
+    ready: Annotated[bool | None, "the guest has booted, and its ports listen; null if unknown"]
     guest_contact: Annotated[
         str | None, "Ok, NoContact, LostCommunication or Paused; null if it is off or saved"
     ]

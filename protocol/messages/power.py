@@ -1,10 +1,11 @@
 """Orders that pause a guest or shut it down, and what its integration services report."""
 
 import enum
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from protocol.messages.header import Header
 from protocol.names import Epoch, VmName
+from protocol.revisions import added_in
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,6 +42,8 @@ class GuestReport:
     heartbeat: GuestHeartbeat
     name: str = ""
     addresses: tuple[str, ...] = ()
+    is_ready: bool | None = field(default=None, metadata=added_in(5, advisory=True))
+    """Whether all of its ports listen. None if it does not say."""
 
 
 NO_CONTACT = GuestReport(GuestHeartbeat.NO_CONTACT)

@@ -331,7 +331,7 @@ class StoredSettings:
     heartbeat_service: bool = _service("Heartbeat", "notice a guest that hangs")
     shutdown_service: bool = _service("Operating system shutdown", "let the host shut it down")
     data_exchange_service: bool = _service("Data exchange", "show the guest's name and addresses")
-    time_sync_service: bool = _service("Time synchronization")
+    time_sync_service: bool = _service("Time synchronization", "set the clock after a pause")
     backup_service: bool = _service("Backup (volume shadow copy)")
     guest_file_service: bool = _service("Guest services", default=False, since=Personality.R2012)
     checkpoint_type: str = stored(

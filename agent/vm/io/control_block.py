@@ -23,6 +23,8 @@ control block, one per VM, native byte order
        136  pending    worker   1: the guest is paused, but its devices have not settled yet
        144  loaded     worker   1: the device state is loaded
        152  spans      worker   number of spans so far, in each of which the guest ran unbroken
+       160  readiness  worker   a `Readiness`
+       168  ready      worker   when it first saw the guest ready, ns
        248  applied    worker   the value of `spec` that it has applied
        256  span log   worker   the newest 32 spans: start and end in ns, the holds that ended it
       1024  reason     worker   exit reason: a length word, then UTF-8
@@ -56,6 +58,8 @@ _SPEC_SCHEMA = Schema(PROTOCOL_VERSION).serializer(VmSpec)
 _PRESSES = 6
 _BOOT = 4
 _SPAN_COUNT = 19
+_READINESS = 20
+_READY_AT = 21
 _SPAN_LOG = 32
 _SPAN_WORDS = 3
 _SPAN_BEGAN, _SPAN_ENDED, _SPAN_HOLDS = range(_SPAN_WORDS)
@@ -75,6 +79,15 @@ class WorkerState(enum.Enum):
     PAUSED = 1
     RUNNING = 2
     ENDED = 3
+
+
+class Readiness(enum.Enum):
+    """Whether a Linux guest's ports have listened in this worker. A synthetic guest has no boot."""
+
+    NO_BOOT = 0
+    UNKNOWN = 1
+    BOOTING = 2
+    READY = 3
 
 
 @dataclass(frozen=True, slots=True)
@@ -128,6 +141,7 @@ class ControlBlock(_SharedPage):
         super().__init__(fd, writable=True)
         self._words = self._bytes.cast("Q")
         self._is_running = False  # kept only on the worker's side
+        self._is_pausing = False
 
     @classmethod
     def create(cls, name: str) -> "ControlBlock":
@@ -246,6 +260,14 @@ class ControlBlock(_SharedPage):
         return bool(self._words[_BOOT])
 
     @property
+    def readiness(self) -> Readiness:
+        return Readiness(self._words[_READINESS])
+
+    @property
+    def ready_ns(self) -> int:
+        return self._words[_READY_AT]
+
+    @property
     def span_count(self) -> int:
         return self._words[_SPAN_COUNT]
 
@@ -297,15 +319,27 @@ class ControlBlock(_SharedPage):
     def set_tracked_pid(self, pid: int) -> None:
         self._words[_TRACKED_PID] = pid
 
+    def set_readiness(self, readiness: Readiness, now_ns: int) -> None:
+        if readiness is Readiness.READY:
+            self._words[_READY_AT] = now_ns
+        self._words[_READINESS] = readiness.value
+
+    def begin_pause(self, holds: Hold) -> None:
+        """Note the cause of a pause that takes time. By its reply, the holds may have changed."""
+        if self._is_running:
+            self._end_span(holds)
+            self._is_pausing = True
+
     def write_reply(self, sequence: int, state: WorkerState, epoch: Epoch, now_ns: int) -> None:
-        if state is WorkerState.RUNNING and not self._is_running:
+        if state is WorkerState.RUNNING and (self._is_pausing or not self._is_running):
             self._begin_span(now_ns)
         elif state is WorkerState.PAUSED and self._is_running:
             at = _span_word(self.span_count - 1)
             # QEMU may have stopped the guest before the last report of progress.
             self._words[at + _SPAN_ENDED] = min(now_ns, self._words[at + _SPAN_ENDED])
-            # Without a hold, the worker has noticed by itself that the lease expired.
-            self._words[at + _SPAN_HOLDS] = (self.command.holds or Hold.LEASE).value
+            if not self._is_pausing:
+                self._end_span(self.command.holds)
+        self._is_pausing = False
         self._words[_EPOCH] = epoch
         self._words[_CHANGED] = now_ns
         self._words[_REPLY] = sequence << 8 | state.value
@@ -315,12 +349,21 @@ class ControlBlock(_SharedPage):
         self._words[_STEPS] = steps
         self._words[_WRITTEN] = bytes_written
         self._words[_BEAT] = now_ns
-        if self._is_running:
-            ended = _span_word(self.span_count - 1) + _SPAN_ENDED
-            if now_ns - self._words[ended] > _SPAN_BREAK_NS:
-                self._begin_span(now_ns)
-            else:
-                self._words[ended] = now_ns
+        if not self._is_running:
+            return
+        at = _span_word(self.span_count - 1)
+        ended_ns = self._words[at + _SPAN_ENDED]
+        is_break = now_ns - ended_ns > _SPAN_BREAK_NS
+        if self._is_pausing and (is_break or ended_ns == self._words[at + _SPAN_BEGAN]):
+            return  # a slow stop is part of the pause, and so is one that follows a break
+        if is_break:
+            self._begin_span(now_ns)
+        else:
+            self._words[at + _SPAN_ENDED] = now_ns
+
+    def _end_span(self, holds: Hold) -> None:
+        # Without a hold, the worker has noticed by itself that the lease expired.
+        self._words[_span_word(self.span_count - 1) + _SPAN_HOLDS] = (holds or Hold.LEASE).value
 
     def _begin_span(self, now_ns: int) -> None:
         at = _span_word(self.span_count)

@@ -1,10 +1,13 @@
-"""The host's side of a Linux guest's heartbeat and data exchange.
+"""The host's side of a Linux guest's integration services.
 
-Once a second, `/etc/integration` of the built-in image writes a line to the start of its RAM:
+Once a second, `/etc/integration` of the built-in image writes two lines to the start of its RAM:
 
 ```text
 hvlab-is1 <tab> beat <tab> addresses <tab> host name <tab> beat <newline>
+ready <tab> 1 if /run/ready exists, else 0 <tab> beat <newline>
 ```
+
+A guest that booted before 0.7.0 writes only the first, and agents of that time read only that.
 
 Linux does not use that page, and the firmware overwrites it at each boot. The line is saved and
 migrated with the memory, and needs no device, so the guest's device state does not depend on it.
@@ -22,6 +25,7 @@ LOST_AFTER_S = 10.0
 
 _MAGIC = b"hvlab-is1\t"
 _LINE = re.compile(re.escape(_MAGIC) + rb"(\d+)\t([^\t]*)\t([^\n]{0,64})\t\1\n")
+_READY_LINE = re.compile(_LINE.pattern + rb"ready\t([01])\t\1\n")
 _SAMPLE_MAX_S = 2.0
 """A longer time between samples is cut to this: the whole node may have stood still."""
 
@@ -50,7 +54,13 @@ class IntegrationMonitor:
             self.report, self._beat = NO_CONTACT, b""
         elif (match := _LINE.match(line)) and match[1] != self._beat:
             self._beat, self._silent_s = match[1], 0.0
-            self.report = GuestReport(GuestHeartbeat.OK, _printable(match[3]), _addresses(match[2]))
+            is_ready = read_readiness(line)
+            self.report = GuestReport(
+                GuestHeartbeat.OK,
+                name=_printable(match[3]),
+                addresses=_addresses(match[2]),
+                is_ready=self.report.is_ready if is_ready is None else is_ready,  # a torn read
+            )
         elif self._beat:
             allowed_s = min(ran_s - last_ran_s, _SAMPLE_MAX_S) * (1 - throttle)
             starved_s = max(0.0, waited_s - last_waited_s)
@@ -58,6 +68,23 @@ class IntegrationMonitor:
             if self._silent_s >= LOST_AFTER_S:
                 self.report = replace(self.report, heartbeat=GuestHeartbeat.LOST)
         return self.report
+
+
+def read_readiness(lines: bytes) -> bool | None:
+    """Return whether the guest's ports listen, or None if it has booted and does not say."""
+    if match := _READY_LINE.match(lines):
+        return match[4] == b"1"
+    return None if _LINE.match(lines) else False
+
+
+def time_sync_command(is_enabled: bool) -> str:
+    """Return the monitor command that tells the guest whether to set its clock.
+
+    "Off" is the enable bit of ACPI's last general-purpose event, which never occurs, and which
+    Linux shows in sysfs. That needs no new device, which would not fit a saved guest, and no write
+    to the guest's memory, which dirty tracking would miss. A boot clears the bit.
+    """
+    return f"o /b 0xafe3 {0 if is_enabled else 0x80}"
 
 
 def _printable(data: bytes) -> str:

@@ -160,7 +160,7 @@ class JudgedRun:
     def failovers_s(self) -> tuple[float, ...]:
         return tuple(
             stop.length_s
-            for stop in find_disruptions(Record(self._lines))
+            for stop in find_disruptions(Record(self._lines), with_boots=False)
             if stop.kind == "restart" and stop.cause != "stop"
             if not was_requested(stop, self.activities.all)
         )
@@ -302,7 +302,9 @@ class JudgedRun:
         record = Record(self._lines)
         problems = find_problems(
             self.activities.all,
-            _without_deleted_vms(find_disruptions(record, client_outages), record),
+            _without_deleted_vms(
+                find_disruptions(record, client_outages, with_boots=False), record
+            ),
             resets=resets,
             api_outages=self._api.outages,
             dependencies=find_dependencies(record, self._volumes),

@@ -112,3 +112,30 @@ def test_node_that_dies_just_after_a_stop_is_not_its_cause():
         guest(2.2, span(0, 2), does="gone"),
     )
     assert stop.cause == "stop"
+
+
+BOOTING = guest(6, span(4, 6, "attempt"), epoch=2, booted=True, reports_ready=True)
+BOOTS = {
+    "ready": ([replace(BOOTING, ready_s=5)], {"length_s": 3}),
+    "not yet": ([BOOTING], {"length_s": 4, "has_ended": False}),
+    "unknown": ([replace(BOOTING, reports_ready=False)], {"length_s": 2, "omits_boot": True}),
+    "migrated": (
+        [BOOTING, guest(9, span(7, 9), epoch=3, reports_ready=True, ready_s=8)],
+        {"length_s": 6},
+    ),
+    "lost again": ([BOOTING, guest(9, span(7, 9), epoch=3, booted=True)], {"length_s": 4}),
+}
+
+
+@pytest.mark.parametrize("case", BOOTS)
+def test_restart_lasts_until_the_guest_is_ready(case):
+    lines, expected = BOOTS[case]
+    restart = account(guest(2, span(0, 2), does="gone"), *lines)[0]
+    assert restart == Disruption("vm1", "restart", 2, node="node1", **expected)
+
+
+@pytest.mark.parametrize(("held_s", "cause"), [(2.2, "suspend"), (8.8, "host-overload")])
+def test_hold_that_a_late_worker_finds_is_the_cause_if_it_took_longer(held_s, cause):
+    spans = span(0, 2), span(held_s, held_s, "suspend", number=1), span(9, 10, number=2)
+    (pause,) = account(guest(10, *spans, starved_s=6))
+    assert pause.cause == cause

@@ -63,12 +63,14 @@ def test_name_and_addresses_that_the_guest_sets_reach_the_host(lab):
 
 def test_paused_guest_keeps_its_memory_through_migrations_checkpoint_and_save(lab):
     lab.ssh("echo kept >/tmp/mark")
+    lab.vm_once(lambda vm: vm["ready"])
     steps = lab.data("vm", "pause", "web")["steps"]
 
     for _ in range(2):
         assert lab.data("migrate", "web", apart=True)["outcome"] == "completed"
         row = lab.vm_once(lambda vm: vm["holds"] == ["SUSPEND"])
         assert (row["power_state"], row["heartbeat"], row["steps"]) == ("Paused", "Paused", steps)
+        assert row["ready"]
     lab.data("checkpoint", "create", "web")
     assert lab.data("vm", "show", "web")["power_state"] == "Paused"
     lab.data("vm", "resume", "web")
@@ -80,12 +82,24 @@ def test_paused_guest_keeps_its_memory_through_migrations_checkpoint_and_save(la
     lab.vm_once(lambda vm: vm["heartbeat"] == "Ok")
 
 
+def test_clock_catches_up_only_with_time_synchronization(lab):
+    lab.data("vm", "set", "web", "--time-sync-service", "off")
+    lab.ssh("until grep -q EN /sys/firmware/acpi/interrupts/gpe0F; do usleep 100000; done")
+    assert lab.ssh("date -s 2020-01-01 >/dev/null; sleep 4; date +%Y") == "2020"
+
+    lab.data("vm", "set", "web", "--time-sync-service", "on")
+
+    lab.ssh("while [ $(date +%Y) = 2020 ]; do usleep 200000; done")
+
+
 def test_shutdown_ends_programs_and_unmounts_disk(lab):
     lab.ssh(WRITE_WHEN_ENDED)
 
     assert lab.data("vm", "shut-down", "web")["power_state"] == "Off"
 
-    lab.data("vm", "start", "web")
+    assert lab.data("vm", "start", "web")["ready"] is False
+    lab.vm_once(lambda vm: vm["ready"])
+    assert '"booting"' in lab.call("why", "web", "--json")[1]
     assert lab.ssh("cat /data/last") == "ended"
     assert "recovery" not in lab.ssh("dmesg | grep EXT4")
 

@@ -31,6 +31,7 @@ VM_MEASUREMENTS = {
     "epoch",
     "guest_addresses",
     "guest_contact",
+    "ready",
     "guest_name",
     "heartbeat",
     "holds",

@@ -6,16 +6,16 @@ from pathlib import Path
 
 from agent.vm.io.instance import VmInstance
 from agent.vm.qemu.integration import LINE_BYTES_MAX
-from protocol.messages.power import GuestReport
+from protocol.messages.power import NO_CONTACT, GuestReport
 
 
 def sample_services(vm: VmInstance) -> GuestReport | None:
-    """Return the guest's report, or None if it is not a Linux guest with the services."""
+    """Return the guest's report, or None if it has no services or cannot be read yet."""
     guest, worker = vm.spec.guest, vm.worker
     if guest is None or not guest.has_services or worker is None or vm.memory is None:
         return None
     if vm.has_missing_pages:  # the line may be one of them, and the guest may be waiting
-        return vm.services.report
+        return None if vm.services.report == NO_CONTACT else vm.services.report
     line = os.pread(vm.memory.fd, LINE_BYTES_MAX, 0)
     waited_s = _run_queue_wait_s(worker.qemu_pid)
     return vm.services.sample(line, worker.steps / 1000, waited_s, worker.throttle)

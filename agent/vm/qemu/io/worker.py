@@ -24,7 +24,7 @@ from agent.memory.io.dirty_tracker import KERNEL
 from agent.memory.io.uffd_write_protect import register_mapping
 from agent.memory.page_cells import clip
 from agent.vm.holds import may_run
-from agent.vm.io.control_block import Command, WorkerState
+from agent.vm.io.control_block import Command, Readiness, WorkerState
 from agent.vm.io.worker import (
     EXIT_AGENT_GONE,
     EXIT_DONE,
@@ -36,6 +36,7 @@ from agent.vm.io.worker import (
 from agent.vm.qemu.boot_loop import BootLoopDetector
 from agent.vm.qemu.console_tail import ConsoleTail
 from agent.vm.qemu.device_state import DeviceState, decode_state, encode_state
+from agent.vm.qemu.integration import LINE_BYTES_MAX, read_readiness, time_sync_command
 from agent.vm.qemu.io.device import DeviceContext
 from agent.vm.qemu.io.devices import create_devices
 from agent.vm.qemu.io.monitor import Event, MonitorClosed, Request
@@ -70,6 +71,7 @@ _CONTINUE_MAX_S = 8.0
 _PING_INTERVAL_S = 1.0
 
 _HOLDS_THAT_SAVE = Hold.ATTEMPT | Hold.OPERATOR
+_READINESS = {True: Readiness.READY, False: Readiness.BOOTING, None: Readiness.UNKNOWN}
 
 
 class QemuRefused(Refused):
@@ -129,6 +131,11 @@ class QemuWorker:
         self._is_loading = False
         self._boot_loop = BootLoopDetector()
         self._has_replied = False
+        self._has_services = config.spec.guest is not None and config.spec.guest.has_services
+        self._syncs_time = config.spec.syncs_time
+        self._sent_syncs_time: bool | None = None
+        readiness = Readiness.BOOTING if self._has_services else Readiness.UNKNOWN
+        self._control.set_readiness(readiness, boottime_ns())
 
     def run(self) -> int:
         """Run the guest, and return the exit status of the process."""
@@ -217,6 +224,8 @@ class QemuWorker:
         while True:
             now_ns, command = boottime_ns(), self._control.command
             if not self._may_run(command):
+                self._control.write_progress(self._steps, 0, now_ns)
+                self._control.begin_pause(command.holds)
                 return
             if command.sequence != acked_sequence:
                 self._reply(command, WorkerState.RUNNING, now_ns)
@@ -224,8 +233,12 @@ class QemuWorker:
             if self._presses != (presses := self._control.power_button_presses):
                 self._presses = presses
                 self._monitor.send("system_powerdown")
+            if self._has_services:
+                self._serve_integration(now_ns)
             is_ping_due = now_ns / 1e9 - ping_s >= _PING_INTERVAL_S
             if is_ping_due and ping.is_answered:
+                if not self._syncs_time:
+                    self._sent_syncs_time = None  # the guest may have booted since
                 ping, ping_s = self._monitor.send("query-status"), now_ns / 1e9
             if ping.is_answered or not is_ping_due:
                 self._ran_ns += now_ns - last_ns
@@ -234,6 +247,16 @@ class QemuWorker:
             self._qemu.set_frozen(not throttle.is_open)
             self._control.write_progress(self._steps, 0, now_ns)
             self._poll(max(throttle.opens_in_s, _THROTTLED_POLL_S) if share else _POLL_S)
+
+    def _serve_integration(self, now_ns: int) -> None:
+        """Note when the guest becomes ready, and tell it whether to synchronize its time."""
+        if self._control.readiness is not Readiness.READY:
+            lines = os.pread(self._shared.memory.fd, LINE_BYTES_MAX, 0)
+            self._control.set_readiness(_READINESS[read_readiness(lines)], now_ns)
+        if self._sent_syncs_time != self._syncs_time:
+            self._sent_syncs_time = self._syncs_time
+            command = time_sync_command(self._syncs_time)
+            self._monitor.send("human-monitor-command", {"command-line": command})
 
     @property
     def _steps(self) -> int:
@@ -494,6 +517,7 @@ class QemuWorker:
 
     def _reconfigure(self) -> None:
         spec = self._control.read_spec()
+        self._syncs_time = spec.syncs_time
         are_done = [device.reconfigure(spec) for device in self._devices]
         if all(are_done):
             self._control.set_spec_applied()

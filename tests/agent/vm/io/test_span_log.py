@@ -33,3 +33,10 @@ def test_each_silence_begins_a_span_and_the_newest_are_kept(control):
         control.write_progress(1, 0, second * SECOND)
     assert [span.began_ns // SECOND for span in control.read_spans(0)] == list(range(69, 100))
     assert control.reason == ""
+
+
+def test_slow_stop_keeps_the_hold_that_began_it(control):
+    control.begin_pause(Hold.ATTEMPT)
+    control.write_progress(1, 0, SECOND)
+    control.write_reply(control.write_command(Hold.NONE, 1), WorkerState.PAUSED, 1, SECOND)
+    assert control.read_spans(0) == [RunSpan(0, 10, 20, Hold.ATTEMPT)]

@@ -68,3 +68,12 @@ def test_invalid_addresses_and_control_characters_are_dropped():
     report = IntegrationMonitor().sample(line(1, b"<b> 10.0.1.7 \xff", b"a\x1b[2Jb"), 0, 0, 0)
 
     assert (report.name, report.addresses) == ("a[2Jb", ("10.0.1.7",))
+
+
+@pytest.mark.parametrize(
+    ("rest", "is_ready"), [(b"ready\t1\t7\n", True), (b"ready\t0\t7\n", False), (b"\xf0", None)]
+)
+def test_readiness_is_unknown_for_a_guest_of_an_earlier_release(rest, is_ready):
+    lines = line(7).replace(b"rest", rest)
+
+    assert IntegrationMonitor().sample(lines, 0, 0, 0).is_ready is is_ready
