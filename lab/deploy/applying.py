@@ -173,7 +173,7 @@ class Applier:
             users = {entry["node"] for entry in volume["nodes"] if entry["access"] in usable}
             if volume["state"] in usable and name not in users:
                 return None
-        nodes = await self._api.nodes()
+        nodes = [row for row in await self._api.nodes() if row["state"] in ("Up", "Paused")]
         return any(row["name"] == name and row["lease_s"] for row in nodes) or None
 
     async def _set_node(self, change: Change) -> None:
