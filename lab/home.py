@@ -15,6 +15,7 @@ HOME/labs/NAME/lab.json        its processes, with the pid and start time of eac
                faults.json     the active faults; cuts.json has the rules in force on the links
                chap.json       the initiators' CHAP credentials, if any
                winrm-password  the password of the WinRM endpoints, if any; winrm/ has their files
+               in-use/         a marker for each LUN, store, witness and node record that must exist
                provisioning    exists until the topology's cluster, disks and VMs have been created
 HOME/netns/TAG.json            what the netns fabric has created and not yet removed
 HOME/failed/NAME/              the logs of the last failed start

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from cli.errors import CliError
 from cli.io.client import Client
-from lab.deploy import supervisor
+from lab.deploy import in_use, supervisor
 from lab.deploy.applied import Applied, read_applied, replace_topology, write_applied
 from lab.deploy.capacity import find_overload
 from lab.deploy.fabrics import FABRICS
@@ -22,6 +22,7 @@ from lab.deploy.provisioning import Note, Provisioner
 from lab.deploy.recovery import describe_pending
 from lab.deploy.winrm import remove_endpoints, start_endpoints
 from lab.errors import LabError, LabExists, LabRunning, StartFailed, TopologyChanged, TopologyError
+from lab.faults import witness_folders
 from lab.faults.healing import discard_faults
 from lab.faults.wires import faults as network_faults
 from lab.home import (
@@ -90,6 +91,7 @@ async def resume(
             )
         if changes:
             _check_additions(stored, topology, fabric)
+        _require_parts(folder, stored, is_live=is_live)
         on_checked()
         if overload := find_overload(topology, fabric):
             note(f"{topology.name}: {overload.message}")  # no refusal: its data must stay reachable
@@ -97,7 +99,8 @@ async def resume(
             _store_changes(folder, stored, topology, fabric, note)
         if record is not None and is_live:
             record = await _restart_exited(record, note)
-            if changes or applied is not None:
+            left_over = compare(applied.settings, settings_of(topology)) if applied else []
+            if any(change.kind in (Kind.LINK, Kind.NODE) for change in changes + left_over):
                 from lab.commands.running_changes import update_programs
 
                 record = await update_programs(record, topology, note)
@@ -116,6 +119,7 @@ async def resume(
                     f"{record.name}: its previous addresses were not free, so its API and nodes "
                     "have new ones; on loopback, clients cannot reach VMs that kept an old one"
                 )
+        in_use.mark_existing(folder, in_use.parts_of_lab(folder, topology))
         record = await (
             start_endpoints(record, note) if topology.winrm else remove_endpoints(record)
         )
@@ -130,7 +134,17 @@ async def resume(
             )
         if (applied := read_applied(folder)) is not None:
             on_applied(await _apply_changes(topology, record, applied, note))
+        if is_unfinished or applied is not None:  # nodes may have joined
+            in_use.mark_existing(folder, in_use.parts_of_lab(folder, topology))
         return record
+
+
+def _require_parts(folder: Path, stored: Topology, *, is_live: bool) -> None:
+    parts = in_use.parts_of_lab(folder, stored)
+    in_use.mark_earlier_lab(folder, parts)
+    if is_live or parts.get(in_use.WITNESS) in witness_folders.offline(folder):
+        parts.pop(in_use.WITNESS, None)  # no empty one takes its place
+    in_use.require_parts(folder, parts)
 
 
 def _read_topology(name: str, folder: Path) -> Topology:

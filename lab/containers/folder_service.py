@@ -20,10 +20,12 @@ from lab.containers.record import empty_record, with_programs
 from lab.containers.shared_folder import (
     FOLDER,
     HOST_VOLUMES,
+    REMOVE_COMMAND,
     SECRET_LINK,
     command_path,
     ready_marker,
 )
+from lab.deploy import in_use
 from lab.deploy.applied import replace_topology
 from lab.deploy.clock_control import create_clock
 from lab.deploy.tokens import secret_path
@@ -52,7 +54,10 @@ def prepare(topology: Topology, api_urls: str) -> None:
             create_clock(FOLDER, name, node.clock)
     discard_faults(FOLDER)
     if witness := witness_folder(topology, STATE):
+        parts = {f"{in_use.WITNESS}-{witness.name}": witness}
+        in_use.require_parts(FOLDER, parts, REMOVE_COMMAND)
         witness.mkdir(mode=0o700, exist_ok=True)
+        in_use.mark_existing(FOLDER, parts)
 
     # A variable may have moved the API's subnet, which the topology does not have.
     hosts = [urlsplit(url).hostname or "" for url in api_urls.split(",")]

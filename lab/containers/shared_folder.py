@@ -34,6 +34,8 @@ SECRET_LINK = "cluster-secret"
 REPLY_TIMEOUT_S = 15.0
 HITS_TIMEOUT_S = 3.0
 START_TIMEOUT_S = 150.0
+REMOVE_COMMAND = "docker compose run --rm --entrypoint rm lab_folder"
+"""Removes files of the folder from the host, even if no container runs."""
 
 
 class ContainerStopped(LabError):

@@ -31,12 +31,14 @@ from lab.containers.interfaces import Interfaces
 from lab.containers.program_log import copy_output
 from lab.containers.shared_folder import (
     FOLDER,
+    REMOVE_COMMAND,
     command_path,
     credential,
     prepared_lab,
     socket_path,
 )
 from lab.containers.wires import USER
+from lab.deploy import in_use
 from lab.errors import LabError
 from lab.home import LabRecord, locked, update_record
 from lab.net.netns import records
@@ -65,6 +67,7 @@ class Supervisor:
         self._lab = lab
         self._name = name
         self._argv = argv
+        self._parts = in_use.parts_of_program(argv)
         self._interfaces = Interfaces(load_topology(lab.topology_path), name, _warn)
         self._child: subprocess.Popen[bytes] | None = None
         self._process: Process | None = None
@@ -78,6 +81,7 @@ class Supervisor:
             run_in_thread(partial(self._interfaces.configure, records.cuts(folder)))
             path = socket_path(folder, self._name)
             server = await start_unix_server(self._serve, path, limit=REQUEST_BYTES_MAX)
+        marking = asyncio.create_task(in_use.mark_eventually(folder, self._parts))
         try:
             await self._start()
             if on_started is not None:
@@ -85,6 +89,7 @@ class Supervisor:
             await asyncio.Event().wait()
         finally:
             server.close()
+            marking.cancel()
             if self._watcher is not None:
                 self._watcher.cancel()
             if self._process is not None and self._child is not None:
@@ -101,6 +106,7 @@ class Supervisor:
                 await kill([self._process])  # its guests, if only the agent has exited
                 self._child.wait()
                 short_log.log(f"Starting {self._name} again.")
+            in_use.require_parts(self._lab.state_dir, self._parts, REMOVE_COMMAND)
             reader, writer = os.pipe()
             process = self._process = self._spawn(writer)
             update_record(self._lab, lambda now: now.with_process(self._name, process))

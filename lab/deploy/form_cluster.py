@@ -4,6 +4,7 @@ import contextlib
 from collections.abc import AsyncIterator, Callable
 
 from cli.io.client import Client
+from lab.deploy import in_use
 from lab.deploy.capacity import find_overload
 from lab.deploy.fabrics import FABRICS
 from lab.deploy.launch import Programs
@@ -72,6 +73,7 @@ async def bring_up(
             api = Client(await leading_api(record))
             luns = record.san.ready["luns"] if record.sans else {}
             await Provisioner(api, topology, note, record.state_dir, luns).provision()
+            in_use.mark_existing(record.state_dir, in_use.parts_of_lab(record.state_dir, topology))
         marker.unlink()
     return record
 

@@ -10,6 +10,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from lab.deploy import in_use
 from lab.deploy.clock_control import create_clock, open_clock
 from lab.deploy.console_record import running_console
 from lab.deploy.etcd import until_healthy
@@ -301,6 +302,7 @@ async def _restart(
             raise LabError(
                 f"{old.name} is still running as pid {old.pid}: kill it before a restart"
             )
+        in_use.require_parts(record.state_dir, in_use.parts_of_program(old.argv))
         await kill([old.process])  # workers exit with their agent; make sure of it
         log, is_ours = record.log_path(old.name), not isinstance(old, StoreRecord)
         started = spawn(old.name, old.argv, log, reports_ready=is_ours, namespace=old.namespace)

@@ -4,6 +4,7 @@ from pathlib import Path
 
 from coordinator.store.io.etcd import COORDINATOR_KEYS, INSTANCE_ID
 from coordinator.store.io.sqlite import STORE
+from lab.deploy import in_use
 from lab.errors import LabError
 from lab.hosts.database import open_etcd
 from lab.hosts.etcd_member import EtcdMember
@@ -30,6 +31,10 @@ async def prepare_replacement(manifest: Manifest, folder: Path, report: Report) 
             else:
                 await member.replace()
         await _adopt_coordinator_id(manifest, folder)
+        for program in manifest.programs:
+            is_blank_san = program.kind == "san" and not any(program.state_dir(folder).iterdir())
+            if program.kind == "agent" or is_blank_san:
+                in_use.give_up(folder, in_use.parts_of_program(program.options_in(folder)))
         NodeService(manifest, folder, report).request_start()
 
 
@@ -49,7 +54,7 @@ def _check_sqlite(manifest: Manifest, folder: Path) -> None:
     if not (coordinator.state_dir(folder) / STORE).exists():
         raise LabError(
             f"host {manifest.host} had the only database: mount its disk, or use hvlab hosts "
-            "restore. hvlab hosts start begins with an empty one, and tries the disk witness's copy"
+            "restore. With an empty one, hvlab hosts start tries the disk witness's copy"
         )
 
 

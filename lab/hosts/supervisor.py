@@ -23,6 +23,7 @@ import psutil
 from cli.errors import CliError
 from coordinator.history.io.log_rotator import rotating
 from hvlab._paths import child_environment
+from lab.deploy import in_use
 from lab.deploy.etcd import find_executable
 from lab.errors import LabError
 from lab.hosts.empty_member import Wait
@@ -55,6 +56,8 @@ class Child:
         self.program = program
         self.log = folder / LOGS / f"{program.name}.log"
         self._argv = [*_executable(program.kind), *program.options_in(folder)]
+        self._folder = folder
+        self.parts = in_use.parts_of_program(self._argv)
         self._process: asyncio.subprocess.Process | None = None
         self.started = asyncio.Event()
 
@@ -65,6 +68,7 @@ class Child:
         await self._spawn()
 
     async def _spawn(self, *more_options: str) -> None:
+        in_use.require_parts(self._folder, self.parts)
         # etcd refuses to start if a variable repeats one of its options.
         inherited = {key: value for key, value in os.environ.items() if not key.startswith("ETCD_")}
         with self.log.open("ab") as log:
@@ -160,7 +164,7 @@ class EtcdChild(Child):
 
 
 class EmptySanChild(Child):
-    """A SAN without state, which would create blank LUNs.
+    """A SAN without state. A folder that was copied anew cannot tell whether it had LUNs.
 
     It waits for the host's etcd member, which does not start if the host has lost its disk.
     """
@@ -214,6 +218,9 @@ async def supervise(
         (folder / ONLY_ETCD).unlink(missing_ok=True)
         if only_etcd:
             (folder / ONLY_ETCD).touch()
+        parts = {name: path for child in children for name, path in child.parts.items()}
+        in_use.require_parts(folder, parts)
+        marking = asyncio.create_task(in_use.mark_eventually(folder, parts))
         for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
             loop.add_signal_handler(number, task.cancel)
         try:
@@ -233,6 +240,7 @@ async def supervise(
             pass
         finally:
             _log("stopping")
+            marking.cancel()
             for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
                 loop.add_signal_handler(number, lambda: None)
             for child in reversed(children):

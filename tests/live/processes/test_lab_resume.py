@@ -5,6 +5,7 @@ import dataclasses
 import json
 import os
 import random
+import shlex
 import shutil
 import signal
 import subprocess
@@ -98,6 +99,17 @@ def entries_on_disk(cli):
     return {(entry.owner, entry.sequence): entry.checksum for entry in entries}
 
 
+def assert_start_needs(cli, lab, part):
+    """Return the message with which a start refuses while `part` is away."""
+    path = cli.home.folder(lab) / part
+    away = path.rename(cli.home.root / "away")
+    message = cli.data("up", "--name", lab, code=1)["error"]["message"]
+    assert str(path) in message
+    assert not path.exists()
+    away.rename(path)
+    return message
+
+
 def test_no_acknowledged_write_is_lost_when_all_processes_are_killed(make_cli):
     cli, rng = make_cli(WITH_SAN), random.Random(SEED)
     up(cli)
@@ -175,12 +187,21 @@ def test_writing_guest_is_undisturbed_while_the_lab_follows_its_file(make_cli):
     assert running_vms(cli) == {"books": True, "new": True}
     assert entries_on_disk(cli).keys() >= {(before["seed"], n) for n in range(1, count + 1)}
 
+    # The new LUN must exist from now on, until the advice is followed.
+    cli.data("fault", "kill", "san")
+    advice = assert_start_needs(cli, "r", "san/luns/d2.img").rpartition("run: ")[2]
+    (cli.home.folder("r") / "san/luns/d2.img").unlink()
+    cli.data("fault", "restart", "san", code=1)
+    subprocess.run(shlex.split(advice), check=True)
+    cli.data("fault", "restart", "san")
+
 
 def test_plain_up_names_a_kept_lab_and_resuming_that_restores_its_offline_witness(make_cli):
     cli = make_cli(PLAIN + "quorum: {witness: {share: w}}\n")
     up(cli)
     cli.data("down", "--keep")
     witness = cli.home.lab("r").witness_path("w")
+    assert_start_needs(cli, "r", "witness/w")
     inode = witness.stat().st_ino
     witness.rename(witness.with_name("w that is down"))
 
@@ -298,6 +319,8 @@ def test_lab_folder_of_the_released_version_is_resumed(make_cli, tmp_path):
     cli = make_cli(PLAIN)
     shutil.copytree(unpack_files(tmp_path, "labs/san/") / "labs/san", cli.home.folder("san"))
     assert states(cli) == {"san": "stopped"}
+    for part in ("san/luns/data1.img", "coordinator/coordinator.sqlite", "nodes/node1"):
+        assert_start_needs(cli, "san", part)
 
     resumed = cli.data("up", "--name", "san")
 
