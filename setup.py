@@ -13,6 +13,7 @@ from setuptools import setup
 from setuptools.command.build_py import build_py
 
 PRIVATE = "hvlab/_packages"
+FINDER = "_hvlab_finder"
 # Python reads .pth files in alphabetical order, and the paths of other projects must come first.
 PTH_FILE = "zzz-hvlab.pth"
 
@@ -31,7 +32,8 @@ class BuildWithPrivatePackages(build_py):
         (output / PRIVATE).mkdir()
         for package in {name.partition(".")[0] for name in self.packages} - {"hvlab"}:
             (output / package).rename(output / PRIVATE / package)
-        (output / PTH_FILE).write_text(f"{PRIVATE}\n", encoding="ascii")
+        shutil.copyfile(output / "hvlab/_finder.py", output / f"{FINDER}.py")
+        (output / PTH_FILE).write_text(f"import {FINDER}; {FINDER}.install()\n", encoding="ascii")
 
 
 setup(cmdclass={"build_py": BuildWithPrivatePackages})

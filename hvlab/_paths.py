@@ -2,8 +2,8 @@
 
 `agent`, `lab`, `cli` and the rest have generic names that a user's project may also use. A wheel
 therefore installs them in `hvlab/_packages/` (see setup.py); in a checkout they lie beside
-`hvlab/`. hvlab's own processes put that folder first on `sys.path`. For every other process a
-`.pth` file puts it last, so the user's packages win there.
+`hvlab/`. hvlab's own processes put that folder first on `sys.path`. In every other process,
+`_finder` supplies only the modules that the user does not have.
 
 Importing this module does not change `sys.path`.
 """

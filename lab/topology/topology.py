@@ -1,6 +1,5 @@
 """The topology model and its parser. A topology is fully validated before anything is started."""
 
-import importlib.resources
 import itertools
 import operator
 import os
@@ -16,6 +15,7 @@ from pydantic import BeforeValidator, Field, WithJsonSchema, model_validator
 
 from coordinator.io.api.setting_fields import topology_field, with_settings
 from coordinator.vms.checkpoints.io.schemas import CheckpointName
+from hvlab._paths import ROOT
 from lab.errors import TopologyError
 from lab.topology.checks import check
 from lab.topology.condition import Condition, Difference
@@ -487,6 +487,9 @@ def load_stored_topology(path: Path, *, personality: str | None = None) -> Topol
     return changed.model_copy(update={"timing": timing})
 
 
+VM_FILE_KEYS = ("kernel", "initrd", "disk_image", "iso")
+
+
 def _resolve_files(vm: Vm, topology_path: Path) -> Vm:
     """Make the paths of a VM's files absolute. They are relative to the topology file."""
     resolved = {"workload": resolve_trace(vm.workload, topology_path.parent)}
@@ -499,7 +502,7 @@ def _resolve_files(vm: Vm, topology_path: Path) -> Vm:
 
 def builtin_names() -> tuple[str, ...]:
     """Return the names of the built-in topologies."""
-    folder = importlib.resources.files("lab") / "topologies"
+    folder = ROOT / "lab/topologies"
     files = [file.name for file in folder.iterdir()]
     return tuple(sorted(name.removesuffix(".yaml") for name in files if name.endswith(".yaml")))
 
@@ -515,7 +518,7 @@ def builtin(name: str, *, personality: str | None = None) -> Topology:
 
 def builtin_text(name: str) -> str:
     """Return the YAML text of a built-in topology."""
-    file = importlib.resources.files("lab") / "topologies" / f"{name}.yaml"
+    file = ROOT / "lab/topologies" / f"{name}.yaml"
     return file.read_text(encoding="utf-8")
 
 

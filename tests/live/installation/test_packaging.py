@@ -167,11 +167,14 @@ def environment(installed, wheel, tmp_path):
 def test_wheel_has_every_file_and_only_hvlab_at_the_top_level(wheel):
     files = contents(wheel)
 
-    assert {name for name in files if ".dist-info/" not in name} == {PTH_FILE} | {
+    assert {name for name in files if ".dist-info/" not in name} == {
+        PTH_FILE,
+        "_hvlab_finder.py",
+    } | {
         str(name) if name.parts[0] == "hvlab" else f"hvlab/_packages/{name}"
         for name, _ in package_files()
     }
-    assert files[PTH_FILE] == b"hvlab/_packages\n"
+    assert files[PTH_FILE] == b"import _hvlab_finder; _hvlab_finder.install()\n"
 
 
 def test_sdist_builds_the_same_wheel(source, wheel, tmp_path):
@@ -198,6 +201,29 @@ def test_modules_run_and_import_without_user_packages(environment):
         assert "usage" in environment.run("python", "-m", module, "--help").lower()
     script = "from agent.policies import Policy; import agent; print(agent.__file__)"
     assert environment.run("python", "-c", script).startswith(str(environment.site / "hvlab"))
+
+
+def test_plain_folders_of_the_user_are_imported_as_without_hvlab(environment):
+    modules = [*(f"{name}.mytool" for name in GENERIC_NAMES), "cli.errors", "cli.io.mytool"]
+    for module in (*modules, "san.__main__"):
+        path = environment.cwd / f"{module.replace('.', '/')}.py"
+        path.parent.mkdir(exist_ok=True)
+        path.write_text(USER_MODULE)
+
+    environment.run("python", "-c", f"import agent.policies, {', '.join(modules)}")
+    environment.run("python", "-m", "san")
+
+    assert "usage" in environment.run("python", "-m", "cli", "--help").lower()
+    assert environment.import_log.read_text().split() == [*modules, "__main__"]
+
+
+def test_data_folders_do_not_hide_our_modules(environment):
+    for name in (*GENERIC_NAMES, "agent/policies", "lab/topologies"):
+        (environment.cwd / name).mkdir()
+    script = f"{POLICY}\nfrom lab.topology.topology import builtin; print(builtin('demo').name)"
+
+    assert "usage" in environment.run("python", "-m", "agent", "--help").lower()
+    assert environment.run("python", "-c", script).strip() == "demo"
 
 
 def test_wheel_and_checkout_agree_on_the_container_image(environment):
