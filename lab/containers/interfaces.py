@@ -1,18 +1,18 @@
 """The rates, classes and link faults of one container, in its own network namespace.
 
-A Docker bridge is out of reach, so an IFB device stands for the switch port and shapes what the
-container receives. Packets are dropped by their receiver, so that the sender sees no error. Only
-the VM switch has no supervisor to do that, so what a node sends to it is dropped by the node.
+A Docker bridge is out of reach, so an `inbound_device` stands for the switch port and shapes what
+the container receives. Packets are dropped by their receiver, so that the sender sees no error.
+Only the VM switch has no supervisor to do that, so what a node sends to it is dropped by the node.
 """
 
 from collections.abc import Callable, Sequence
 from dataclasses import replace
-from typing import Any
 
 from pyroute2 import IPRoute
 from pyroute2.netlink.exceptions import NetlinkError
 
 from lab.containers.guests import guest_networks
+from lab.containers.inbound_device import inbound_device, inbound_name
 from lab.errors import LabError
 from lab.net.fabric.layout import DEFAULT_PORTS
 from lab.net.netns import nftables, provision
@@ -21,9 +21,7 @@ from lab.net.netns.shaping import Shape
 from lab.net.netns.wiring import link_shape
 from lab.topology.networks import addresses, hosts_on
 from lab.topology.topology import Topology
-
-INGRESS_HANDLE = 0xFFFF0000
-ALL_PROTOCOLS = 3
+from protocol.io.local_addresses import is_absent
 
 
 class Interfaces:
@@ -42,9 +40,11 @@ class Interfaces:
         """By interface index and direction. A network that Docker reconnects has a new index."""
 
         self._rules: tuple[Rule, ...] = ()
+        self._cuts: Sequence[Cut] = ()
 
     def configure(self, cuts: Sequence[Cut]) -> None:
         """Apply the topology's rates with these faults. Raises LabError if the kernel cannot."""
+        self._cuts = cuts
         try:
             for network in self._topology.networks:
                 if interface := self._find(network):
@@ -56,8 +56,15 @@ class Interfaces:
         except NetlinkError as error:
             raise LabError(
                 f"the host's kernel refused to change a link ({error}): it needs the modules "
-                "sch_htb, cls_u32, ifb, act_mirred and nf_tables"
+                "sch_htb, cls_u32, act_mirred and nf_tables"
             ) from error
+
+    def reconfigure(self) -> None:
+        """Apply the rates and the current faults to interfaces that Docker has connected since."""
+        self.configure(self._cuts)
+
+    def absent_addresses(self) -> dict[str, str]:
+        return {network: address for network, address in self._own.items() if is_absent(address)}
 
     def counters(self, network: str) -> dict[str, dict[str, tuple[int, int]]]:
         """Return the sent bytes and dropped packets, by direction and class."""
@@ -69,7 +76,7 @@ class Interfaces:
             direction: {
                 kind.value: counts for kind, counts in provision.read_queue_counters(device).items()
             }
-            for direction, device in (("out", name), ("in", _inbound_name(index)))
+            for direction, device in (("out", name), ("in", inbound_name(index)))
             if self._shapes.get((index, direction))
         }
 
@@ -107,7 +114,7 @@ class Interfaces:
             if shape == self._shapes.get((index, direction)):
                 continue
             try:
-                provision.reshape(name if direction == "out" else _inbound_device(index), shape)
+                provision.reshape(name if direction == "out" else inbound_device(index), shape)
             except NetlinkError as error:
                 # A lab still starts on such a kernel, but a fault must have its effect.
                 if shape != link_shape(self._topology, self._host, network, direction, ()):
@@ -117,37 +124,3 @@ class Interfaces:
                 )
             else:
                 self._shapes[index, direction] = shape
-
-
-def _inbound_name(index: int) -> str:
-    return f"in{index}"
-
-
-def _inbound_device(index: int) -> str:
-    """Return the device that an interface's inbound packets pass, and create it if needed."""
-    name = _inbound_name(index)
-    with IPRoute() as kernel:
-        if not kernel.link_lookup(ifname=name):
-            kernel.link("add", ifname=name, kind="ifb", txqlen=1000)
-            (device,) = kernel.link_lookup(ifname=name)
-            try:
-                kernel.link("set", index=device, state="up")
-                _redirect_inbound(kernel, index, device)
-            except NetlinkError:
-                kernel.link("del", index=device)
-                raise
-    return name
-
-
-def _redirect_inbound(kernel: Any, index: int, device: int) -> None:
-    kernel.tc("replace", "ingress", index, INGRESS_HANDLE)
-    kernel.tc(
-        "add-filter",
-        "u32",
-        index,
-        parent=INGRESS_HANDLE,
-        protocol=ALL_PROTOCOLS,
-        target=1,
-        keys=["0x0/0x0+0"],
-        action={"kind": "mirred", "direction": "egress", "action": "redirect", "ifindex": device},
-    )

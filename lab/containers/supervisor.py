@@ -56,6 +56,7 @@ STOP_TIMEOUT_S = 8.0
 """Docker kills a container 10 s after it has asked it to stop."""
 
 EXIT_POLL_INTERVAL_S = 0.25
+NETWORK_POLL_INTERVAL_S = 1.0
 REQUEST_BYTES_MAX = 2**20
 PR_SET_KEEPCAPS = 8
 CAP_NET_ADMIN = 12
@@ -82,12 +83,14 @@ class Supervisor:
             path = socket_path(folder, self._name)
             server = await start_unix_server(self._serve, path, limit=REQUEST_BYTES_MAX)
         marking = asyncio.create_task(in_use.mark_eventually(folder, self._parts))
+        following = asyncio.create_task(self._follow_networks())
         try:
             await self._start()
             if on_started is not None:
                 await on_started()
             await asyncio.Event().wait()
         finally:
+            following.cancel()
             server.close()
             marking.cancel()
             if self._watcher is not None:
@@ -95,6 +98,25 @@ class Supervisor:
             if self._process is not None and self._child is not None:
                 await terminate([self._process], STOP_TIMEOUT_S)
                 self._child.wait()
+
+    async def _follow_networks(self) -> None:
+        """Shape a network that Docker reconnects, and say how to get a lost address back."""
+        before = None
+        async for _ in Poll(math.inf, NETWORK_POLL_INTERVAL_S):
+            absent = self._interfaces.absent_addresses()
+            now = (absent, socket.if_nameindex())
+            if now == before:
+                continue
+            before = now
+            for network, address in absent.items():
+                _warn(
+                    f"This container lacks its address on {network}. Connect it with docker "
+                    f"network connect --ip {address}, after a disconnect if it has another one."
+                )
+            try:
+                run_in_thread(self._interfaces.reconfigure)
+            except LabError as error:
+                _warn(str(error))
 
     async def _start(self) -> Process:
         async with self._starting:

@@ -109,6 +109,9 @@ def _local_wire(fabric, ports, network, nodes=None, sites=None):
             asyncio.run(stop_lab(lab))
 
 
+RP_FILTER = Path("/proc/sys/net/ipv4/conf/all/rp_filter")
+
+
 class Unsupported(Exception):
     """The fabric says that it cannot emulate such a link."""
 
@@ -136,6 +139,8 @@ def _container_wire(network, nodes=None, sites=None):
                 counters = run_in_namespace(namespace, partial(interfaces.counters, "lan"))
                 yield from container_traffic(counters)
 
+        for namespace in hosts:  # containers inherit this from some hosts
+            run_in_namespace(namespace, partial(RP_FILTER.write_text, "1"))
         set_faults(())
         yield replace(wire, set_faults=set_faults, read_counters=lambda: totals_by_class(counts()))
 
