@@ -29,6 +29,9 @@ from agent.vm.io.fork_server import ForkServer
 from agent.vm.qemu.io.probe import probe_support
 from protocol.auth.io.authenticator import NO_SECRET_WARNING, Authenticator, FailureLog
 from protocol.installation import Edition, Installation
+from protocol.io.local_addresses import (
+    require_any_address,
+)
 from protocol.names import Endpoint, NetworkName, NodeName
 from protocol.processors import PROCESSORS
 from protocol.windows.personalities import Personality
@@ -42,6 +45,7 @@ Waiting for a free thread would prolong a guest's pause.
 
 def run(args: argparse.Namespace, source: type[Source] | None = None) -> None:
     """Run the node until SIGTERM or SIGINT. Raises `ClusterError` or `ValueError` on failure."""
+    require_any_address(args.addresses.values(), Logger().warning)
     malloc.use_single_arena()
     _, hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(

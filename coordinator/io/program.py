@@ -2,7 +2,6 @@
 
 import asyncio
 import contextlib
-import ipaddress
 import itertools
 import json
 import logging
@@ -43,6 +42,10 @@ from protocol.auth.secret import ClusterSecret
 from protocol.errors import Refused, StoreError
 from protocol.io.clock import boot_id, boottime, wall_offset_s
 from protocol.io.link import serve_links
+from protocol.io.local_addresses import (
+    listening_socket,
+    require_any_address,
+)
 from protocol.io.log_rotation import LogRotation
 from protocol.io.peer_owner import PeerOwners
 from protocol.names import Timing
@@ -105,6 +108,8 @@ class Settings:
 async def run(settings: Settings) -> None:
     """Lead or follow until SIGTERM or SIGINT. A failed start changes no row."""
     _make_state_dir(settings.state_dir)
+    addresses = [host for host, _ in (*settings.listen, settings.api)]
+    require_any_address(addresses, structlog.get_logger(part="program").warning)
     failures = FailureLog(structlog.get_logger(part="auth").warning)
     on_api_failure = partial(failures.record, API_CLIENT)
     credentials = replace(settings.etcd_credentials, on_denied=partial(failures.record, ETCD))
@@ -369,14 +374,9 @@ def _make_state_dir(folder: Path) -> None:
 
 
 def _tcp_socket(host: str, port: int) -> socket.socket:
-    version = ipaddress.ip_address(host).version
-    sock = socket.socket(socket.AF_INET if version == 4 else socket.AF_INET6, socket.SOCK_STREAM)
     try:
-        sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        sock.bind((host, port))
-        sock.listen(128)  # with SO_REUSEADDR, bind alone does not claim the port
+        sock = listening_socket(host, port)
     except OSError as exc:
-        sock.close()
         raise Refused(f"cannot listen on {host} port {port} for the API: {exc.strerror}") from exc
     sock.setblocking(False)
     return sock

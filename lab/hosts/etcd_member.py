@@ -3,7 +3,7 @@
 import asyncio
 import contextlib
 import ssl
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Collection, Sequence
 from pathlib import Path
 from urllib.parse import urlsplit
 
@@ -19,6 +19,9 @@ from lab.hosts.empty_member import Bootstrap, DataLost, Join, Wait
 from lab.hosts.manifest import CA, CERTIFICATE, ETCD_CLIENT_PORT, KEY, Program
 from lab.polling import Poll
 from protocol.errors import StoreError, StoreIndefinite
+from protocol.io.local_addresses import (
+    listening_socket,
+)
 from protocol.io.tls import client_context, server_context
 
 PEER_TIMEOUT_S = 2.0
@@ -42,6 +45,11 @@ class EtcdMember:
         for entry in program.value("--initial-cluster", folder).split(","):
             name, _, url = entry.partition("=")
             self._others.setdefault(name, []).append(url)
+        self.rank = sum(name < self.name for name in self._others)
+        self._listen_urls = {
+            option: program.value(option, folder).split(",")
+            for option in ("--listen-client-urls", "--listen-peer-urls")
+        }
         self._peer_urls = self._others.pop(self.name, [])
         try:
             self._tls = client_context(folder / CA, folder / CERTIFICATE, folder / KEY)
@@ -76,6 +84,15 @@ class EtcdMember:
                     f"mount its disk, or, if that is lost, run hvlab hosts replace {self._folder}"
                 )
 
+    def listen_options(self, absent: Collection[str]) -> list[str]:
+        """Return options that leave out these addresses, since etcd would not start with them."""
+        options = []
+        for option, urls in self._listen_urls.items():
+            usable = [url for url in urls if urlsplit(url).hostname not in absent]
+            if usable and usable != urls:
+                options += [option, ",".join(usable)]
+        return options
+
     async def until_startable(self) -> tuple[str, ...]:
         """Return `start_options` once the other members answer."""
         options = await self.start_options()
@@ -103,7 +120,8 @@ class EtcdMember:
         await runner.setup()
         try:
             for url in map(urlsplit, self._peer_urls):
-                await web.TCPSite(runner, url.hostname, url.port, ssl_context=tls).start()
+                sock = listening_socket(url.hostname or "", url.port or 0)
+                await web.SockSite(runner, sock, ssl_context=tls).start()
             yield
         finally:
             await runner.cleanup()

@@ -36,6 +36,11 @@ class Program:
     listens: tuple[str, ...]
     """The TCP endpoints, as ADDR:PORT, on which the program listens once it has started."""
 
+    @property
+    def addresses(self) -> list[str]:
+        endpoints = (*self.listens, *self.values("--listen", FOLDER))
+        return list(dict.fromkeys(endpoint.rpartition(":")[0] for endpoint in endpoints))
+
     def options_in(self, folder: Path) -> list[str]:
         prefix = f"{FOLDER}/"
         return [

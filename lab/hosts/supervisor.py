@@ -7,15 +7,14 @@ SIGHUP stop them at once.
 import asyncio
 import contextlib
 import ctypes
-import errno
 import fcntl
+import math
 import os
 import signal
-import socket
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
 import psutil
@@ -30,6 +29,11 @@ from lab.hosts.empty_member import Wait
 from lab.hosts.etcd_member import EtcdMember
 from lab.hosts.manifest import LOGS, STATE, Manifest, Program, read_manifest
 from lab.hosts.node_service import NodeService, Report
+from lab.polling import Poll
+from protocol.io.local_addresses import (
+    is_absent,
+    listening_socket,
+)
 from protocol.io.log_rotation import LogRotation
 from protocol.naming import escape_controls
 
@@ -45,6 +49,10 @@ BACKOFF_MIN_S, BACKOFF_MAX_S = 1.0, 30.0
 ETCD_STUCK_S = 10.0
 """etcd 3.4 changes to another network by itself within this time."""
 
+ETCD_TURN_S = 10.0
+"""A switch returns for all hosts at once, so their members restart this far apart."""
+
+ADDRESS_POLL_INTERVAL_S = 1.0
 PR_SET_PDEATHSIG = 1
 LAST_LINE_BYTES_MAX = 1000
 
@@ -60,6 +68,12 @@ class Child:
         self.parts = in_use.parts_of_program(self._argv)
         self._process: asyncio.subprocess.Process | None = None
         self.started = asyncio.Event()
+
+    def has_address(self) -> bool:
+        return not all(map(is_absent, self.program.addresses))
+
+    def expected_endpoints(self) -> Sequence[str]:
+        return self.program.listens
 
     async def start(self) -> None:
         await self._spawn()
@@ -103,6 +117,7 @@ class Child:
             began = time.monotonic()
             try:
                 if is_due:
+                    await _until(self.has_address)
                     await self.restart()
                 assert self._process is not None
                 await self._process.wait()
@@ -117,12 +132,13 @@ class Child:
             is_due = True
 
     async def stop(self) -> None:
-        if self._process is None:
+        process = self._process  # `keep_running` may start the next one meanwhile
+        if process is None:
             return
         for number in (signal.SIGTERM, signal.SIGKILL):
             with contextlib.suppress(ProcessLookupError, TimeoutError):
-                self._process.send_signal(number)
-                await asyncio.wait_for(self._process.wait(), STOP_TIMEOUT_S)
+                process.send_signal(number)
+                await asyncio.wait_for(process.wait(), STOP_TIMEOUT_S)
 
 
 class EtcdChild(Child):
@@ -132,6 +148,15 @@ class EtcdChild(Child):
         super().__init__(program, folder)
         self._member = EtcdMember(program, folder)
         self._report = report
+        self._left_out: list[str] = []
+        """The addresses that were absent when the current process started."""
+
+    def expected_endpoints(self) -> Sequence[str]:
+        return [at for at in self.program.listens if at.rpartition(":")[0] not in self._left_out]
+
+    async def _spawn(self, *more_options: str) -> None:
+        self._left_out = list(filter(is_absent, self.program.addresses))
+        await super()._spawn(*more_options, *self._member.listen_options(self._left_out))
 
     async def start(self) -> None:
         """Leave a start that must wait to `keep_running`."""
@@ -147,8 +172,23 @@ class EtcdChild(Child):
 
     async def keep_running(self) -> None:
         await asyncio.gather(
-            super().keep_running(), self._publish_peer_urls(), self._kill_when_stuck()
+            super().keep_running(),
+            self._publish_peer_urls(),
+            self._kill_when_stuck(),
+            self._take_returned_addresses(),
         )
+
+    async def _take_returned_addresses(self) -> None:
+        def has_returned() -> bool:
+            return not all(map(is_absent, self._left_out))
+
+        while True:
+            await _until(has_returned)
+            await asyncio.sleep(self._member.rank * ETCD_TURN_S)
+            if has_returned():
+                _log(f"{self.program.name} restarts, to listen on an address that has returned")
+                self._left_out = []
+                await self.stop()
 
     async def _kill_when_stuck(self) -> None:
         while True:
@@ -214,7 +254,8 @@ async def supervise(
     assert task is not None
     loop = asyncio.get_running_loop()
     with locked(folder, manifest):
-        check_addresses(manifest)
+        for address in check_addresses(manifest):
+            notes.append(f"this machine lacks the address {address}, which is used once it appears")
         (folder / ONLY_ETCD).unlink(missing_ok=True)
         if only_etcd:
             (folder / ONLY_ETCD).touch()
@@ -225,7 +266,10 @@ async def supervise(
             loop.add_signal_handler(number, task.cancel)
         try:
             for child in children:
-                await child.start()
+                if child.has_address():
+                    await child.start()
+                else:
+                    notes.append(f"{child.program.name} waits for one of its addresses")
             await _until_listening([child for child in children if child.started.is_set()])
             try:
                 await service.rejoin()
@@ -290,22 +334,32 @@ def locked(folder: Path, manifest: Manifest) -> Iterator[None]:
             lock.truncate(0)
 
 
-def check_addresses(manifest: Manifest) -> None:
+def check_addresses(manifest: Manifest) -> list[str]:
+    """Return the absent addresses. Raises LabError if all are, or if a port is in use."""
+    addresses = sorted({at for program in manifest.programs for at in program.addresses})
+    absent = list(filter(is_absent, addresses))
+    if absent and absent == addresses:
+        raise LabError(
+            f"this machine does not have the address {' or '.join(absent)} of host "
+            f"{manifest.host}: start each folder on its own host, and connect its networks"
+        )
     for program in manifest.programs:
         for endpoint in program.listens:
             address, _, port = endpoint.rpartition(":")
             try:
-                socket.create_server((address, int(port))).close()
+                listening_socket(address, int(port)).close()
             except OSError as exc:
-                if exc.errno == errno.EADDRNOTAVAIL:
-                    raise LabError(
-                        f"this machine does not have the address {address} of host "
-                        f"{manifest.host}: start each folder on its own host"
-                    ) from exc
                 raise LabError(
                     f"{program.name} cannot listen on {endpoint} "
                     f"({os.strerror(exc.errno or 0)}): stop the program that uses this port"
                 ) from exc
+    return absent
+
+
+async def _until(holds: Callable[[], bool]) -> None:
+    async for _ in Poll(math.inf, ADDRESS_POLL_INTERVAL_S):
+        if holds():
+            return
 
 
 async def _until_listening(children: list[Child]) -> None:
@@ -319,7 +373,7 @@ async def _until_listening(children: list[Child]) -> None:
         for child in children:
             if report := child.exit_report():
                 raise LabError(f"{report} (log: {child.log})")
-        late = [child for child in children if not listening.issuperset(child.program.listens)]
+        late = [child for child in children if not listening.issuperset(child.expected_endpoints())]
         if not late:
             return
         if time.monotonic() > deadline:

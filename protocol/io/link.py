@@ -14,6 +14,9 @@ from protocol.auth.session import Session
 from protocol.codec import encode_frame, sender_revision
 from protocol.errors import FrameTruncated, PeerUnreachable, ProtocolError, Refused
 from protocol.framing import FrameReader
+from protocol.io.local_addresses import (
+    bind_even_if_absent,
+)
 from protocol.messages import Message
 from protocol.revisions import BASE_REVISION, PROTOCOL_REVISION
 
@@ -378,7 +381,7 @@ async def serve_links(
         raise Refused(f"refusing to listen on wildcard address {host!r}: specify one address")
     sock = _tcp_socket(family)
     try:
-        sock.bind(address)
+        bind_even_if_absent(sock, address)
         server = LinkServer(on_link, links_max, auth)
         await server.listen(sock)
     except OSError as exc:

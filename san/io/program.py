@@ -18,6 +18,10 @@ import uvloop
 import xxhash
 
 from protocol.errors import Refused
+from protocol.io.local_addresses import (
+    listening_socket,
+    require_any_address,
+)
 from protocol.io.owner_gate import OwnerGate, ProtocolFactory
 from protocol.io.text_file import read_text_file
 from protocol.iscsi.chap import SECRET_BYTES_MIN, Credentials
@@ -42,6 +46,7 @@ MMAP_THRESHOLD_BYTES = 32 << 20
 
 def run(args: argparse.Namespace) -> None:
     """Serve until SIGTERM or SIGINT. Raises `ClusterError` or `ValueError` if startup fails."""
+    require_any_address((host for host, _ in args.portals), structlog.get_logger().warning)
     _tune_allocator()
     uvloop.run(_serve(args))
 
@@ -108,17 +113,12 @@ def _factory(target: Target, portal: str, gate: OwnerGate | None) -> ProtocolFac
 
 
 def _bind(host: str, port: int) -> socket.socket:
-    family = socket.AF_INET6 if ":" in host else socket.AF_INET
-    sock = socket.socket(family, socket.SOCK_STREAM)
     try:
-        sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        sock.bind((host, port))
+        return listening_socket(host, port)
     except OSError as error:
-        sock.close()
         raise Refused(
             f"cannot listen on {host}:{port}: {error.strerror}; choose another --portal."
         ) from None
-    return sock
 
 
 def _address(host: str, port: int) -> str:

@@ -146,6 +146,14 @@ class Machines:
 
         _in_network(self._workstation, work)
 
+    def change_address(self, host: str, number: int, action: str, address: str) -> None:
+        """`action` is "del", as systemd-networkd does when the carrier goes, or "add"."""
+
+        def work(route):
+            route.addr(action, index=_index(route, f"eth{number}"), address=address, prefixlen=24)
+
+        _in_network(self._pids[host], work)
+
     def set_network_cut(self, number: int, is_cut: bool) -> None:
         """Separate the hosts on one network. The workstation still reaches each of them."""
 

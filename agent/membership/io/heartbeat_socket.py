@@ -21,6 +21,9 @@ from protocol.auth.handshake import Rejected
 from protocol.auth.io.authenticator import NO_SECRET, Authenticator
 from protocol.errors import ProtocolError, Refused
 from protocol.io import clock as machine_clock
+from protocol.io.local_addresses import (
+    bind_even_if_absent,
+)
 from protocol.messages import Echo, EchoAnswer, Heartbeat, HeartbeatAnswer, Message
 from protocol.names import NetworkName
 
@@ -85,7 +88,7 @@ class HeartbeatSockets:
             sock.setblocking(False)
             sock.setsockopt(socket.IPPROTO_IP, socket.IP_TOS, _EXPEDITED)
             try:
-                sock.bind((address, self.port))
+                bind_even_if_absent(sock, (address, self.port))
             except OSError as error:
                 sock.close()
                 raise Refused(

@@ -5,6 +5,9 @@ import socket
 from collections.abc import Sequence
 
 from protocol.errors import Refused
+from protocol.io.local_addresses import (
+    bind_even_if_absent,
+)
 
 BIND_ATTEMPTS = 16
 """A port that the kernel picked on one address may be in use on another."""
@@ -24,7 +27,7 @@ def open_listeners(addresses: Sequence[str], port: int, backlog: int) -> list[so
                 socks.append(sock)
                 sock.setblocking(False)
                 sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-                sock.bind((address, bound_port))
+                bind_even_if_absent(sock, (address, bound_port))
                 sock.listen(backlog)
                 bound_port = sock.getsockname()[1]
             return socks

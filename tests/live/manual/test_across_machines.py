@@ -5,6 +5,7 @@ import contextlib
 import math
 import re
 import shlex
+import socket
 import time
 
 import psutil
@@ -132,7 +133,21 @@ class Operator:
         assert "etcd: e1 Unreachable, e2 Up, e3 Up" in shown
         assert "NO SPARE" in shown
         self.machines.set_cables("alpha", "up")
-        await self.run(RESTART)
+        self.machines.change_address("alpha", 0, "del", "10.0.1.11")
+        assert "lacks the address 10.0.1.11" in await self.run(RESTART)
+        await self.lab.expect(lambda cluster: cluster.nodes["node1"].state == "Up", WITHIN_S)
+        self.machines.change_address("alpha", 0, "add", "10.0.1.11")
+        await self.until_listening("10.0.1.11", 2379, 8480)
+
+    async def until_listening(self, address, *ports):
+        async def connects():
+            with contextlib.suppress(OSError):
+                for port in ports:
+                    socket.create_connection((address, port), timeout=1).close()
+                return True
+            return None
+
+        await until(f"{address} is not served", connects, WITHIN_S)
 
     async def maintain_beta(self):
         assert (await self.api.get("/quorum"))["witness"]["holder"] == "node2"
@@ -171,7 +186,11 @@ class Operator:
         await self.until_status(lambda status: status["coordinators"][2]["state"] == "Down")
         await self.lab.expect(lambda cluster: cluster.leader in ("c1", "c2") and cluster.has_quorum)
         self.machines.set_cables("gamma", "up")
+        self.machines.change_address("gamma", 1, "del", "10.0.2.13")
         await self.run("ssh gamma hvlab hosts start gamma")
+        await self.until_writing()
+        self.machines.change_address("gamma", 1, "add", "10.0.2.13")
+        await self.until_listening("10.0.2.13", 2379, 3260)
 
     async def kill_leader(self):
         before = await self.api.get("/status")

@@ -14,6 +14,9 @@ from protocol.auth.handshake import Service
 from protocol.auth.io.authenticator import NO_SECRET, Authenticator, NotAuthenticated
 from protocol.disks import DiskId
 from protocol.errors import PeerUnreachable, Refused
+from protocol.io.local_addresses import (
+    listening_socket,
+)
 from protocol.messages import VolumeMessage, VolumeRequest
 from protocol.names import Incarnation
 
@@ -187,7 +190,8 @@ class VolumeServer:
     async def _listen(self, addresses: tuple[str, ...], port: int) -> int:
         loop, self.port = asyncio.get_running_loop(), port
         for address in addresses:
-            server = await loop.create_server(self._on_accept, address, self.port)
+            sock = listening_socket(address, self.port)
+            server = await loop.create_server(self._on_accept, sock=sock)
             self._servers.append(server)
             self.port = server.sockets[0].getsockname()[1]
         return self.port
