@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from lab.commands.forwarding import console_at
 from lab.commands.labs import compose_lab_at, find_api, lab_at, reach_lab
 from lab.deploy.fabrics import FABRICS
 from lab.errors import UnknownFabric
@@ -60,6 +61,7 @@ def choose_lab(
         with contextlib.chdir(Path.cwd()):  # entering a mount namespace changes the folder
             record = reach_lab(name)
         api = find_api(name)
+    console = console_at(api) if api and record is None else None
     from lab.experiment.labs import OWN_LAB, LabChoice
 
-    return LabChoice(fabric or OWN_LAB.fabric, api or "", record)
+    return LabChoice(fabric or OWN_LAB.fabric, api or "", record, console)

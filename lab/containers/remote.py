@@ -1,4 +1,4 @@
-"""Runs a scenario, a chaos run or an experiment in the console's container of a temporary lab.
+"""Runs a scenario, a chaos run or an experiment in the console's container of a Compose lab.
 
 There, the lab's processes and folder are at hand as on any other fabric, so the same code observes
 and judges. The host reads the input files and writes the reports, and needs no privileges.
@@ -13,10 +13,11 @@ from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import TypeVar, cast
 
+from hvlab import __version__
 from hvlab.io.site import Site
 from lab.containers import remote_worker
 from lab.containers.compose_file import CONSOLE
-from lab.containers.docker import succeeds
+from lab.containers.docker import run_command, succeeds
 from lab.containers.remote_messages import PartialResult, Reply, decode_reply, encode
 from lab.containers.temporary_lab import TemporaryLab
 from lab.errors import LabError, StartFailed
@@ -26,12 +27,13 @@ from lab.process.interrupts import uninterrupted
 from lab.topology.topology import Topology
 
 REPLY_BYTES_MAX = 1 << 28
+CLEAN_UP_TIMEOUT_S = 120.0
 
 Result = TypeVar("Result")
 Note = Callable[[str], None]
 Report = Callable[[str | PartialResult], None]
 Work = Callable[[Home, Report], Awaitable[Result]]
-"""Calls `running_cluster` once. It must be picklable, such as a `partial` of a function."""
+"""It must be picklable, such as a `partial`. In a new lab, it calls `running_cluster` once."""
 
 
 async def run_on_fabric(
@@ -66,7 +68,7 @@ async def run_on_fabric(
         try:
             container = await _in_thread(lambda: _start(lab, folder, kept_logs))
             try:
-                return await _call(container, work, report)
+                return await run_at(Site(container=container), work, report, clean_up_s=0)
             finally:  # the folder exists only if the work has kept its logs
                 source = f"{container}:{logs_inside}/."
                 await _in_thread(lambda: succeeds("docker", "cp", source, str(kept_logs)))
@@ -79,6 +81,7 @@ def _start(lab: TemporaryLab, folder: Path, kept_logs: Path) -> str:
     """Return the console's container."""
     console = lab.services[CONSOLE]
     console["command"] = [remote_worker.__name__, "idle"]
+    console["environment"][remote_worker.IDLE_VARIABLE] = "1"
     del console["healthcheck"]
     # The work needs the lab's record complete. Without the console's socket, none waits for VMs.
     console["depends_on"] = {
@@ -93,9 +96,12 @@ def _start(lab: TemporaryLab, folder: Path, kept_logs: Path) -> str:
     return lab.container(CONSOLE)
 
 
-async def _call(container: str, work: Work[Result], report: Report) -> Result:
+async def run_at(
+    site: Site, work: Work[Result], report: Report, *, clean_up_s: float = CLEAN_UP_TIMEOUT_S
+) -> Result:
+    """Do the work in a running lab. If cancelled, give it `clean_up_s` to undo its changes."""
     process = await asyncio.create_subprocess_exec(
-        *Site(container=container).module(remote_worker.__name__),
+        *site.module(remote_worker.__name__),
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
         limit=REPLY_BYTES_MAX,
@@ -105,22 +111,36 @@ async def _call(container: str, work: Work[Result], report: Report) -> Result:
     assert process.stdout is not None
     try:
         process.stdin.write(encode(work))
-        async for line in process.stdout:
-            match decode_reply(line):
-                case Reply.NOTE, progress:
-                    report(progress)
-                case Reply.RESULT, result:
-                    return cast(Result, result)
-                case Reply.ERROR, error:
-                    raise error
-        raise LabError(
-            "the run in the lab's container ended without a result: check that the engine is "
-            "running, and that the image has the same version of hvlab as this command"
-        )
+        return cast(Result, await _read_result(process.stdout, report))
+    except asyncio.CancelledError:
+        process.stdin.close()
+        with contextlib.suppress(TimeoutError):
+            await asyncio.wait_for(_read_result(process.stdout, report), clean_up_s)
+        raise
     finally:
         with contextlib.suppress(ProcessLookupError):
             process.kill()
         await process.wait()
+
+
+async def _read_result(replies: asyncio.StreamReader, report: Report) -> object:
+    async for line in replies:
+        match decode_reply(line):
+            case Reply.NOTE, progress:
+                report(progress)
+            case Reply.RESULT, result:
+                return result
+            case Reply.ERROR, error:
+                raise error
+    raise LabError(
+        "the run in the lab's container ended without a result: check that the engine is "
+        "running, and that the image has the same version of hvlab as this command"
+    )
+
+
+def has_this_version(site: Site) -> bool:
+    """Work is pickled, so only the same version of hvlab can do it."""
+    return run_command(site.module("lab", "--version")) == f"hvlab {__version__}"
 
 
 async def _in_thread(call: Callable[[], Result]) -> Result:

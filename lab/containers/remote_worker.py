@@ -1,9 +1,11 @@
 """The container's side of `remote`.
 
 With `idle`, this is the program of the console's container, and forms no cluster. Without, it reads
-one piece of work from standard input, and replies on standard output.
+one piece of work from standard input, and replies on standard output. `docker exec` passes no
+signal on, so the end of the input cancels the work.
 """
 
+import asyncio
 import os
 import signal
 import sys
@@ -26,6 +28,8 @@ HOME = Home(FOLDER / "home")
 """Receives the logs of a failed run."""
 
 PREPARE_TIMEOUT_S = 120.0
+IDLE_VARIABLE = "HVLAB_CONSOLE_IDLE"
+"""Set in a temporary lab, where the work has to wait for `idle`."""
 
 
 def _idle() -> None:
@@ -40,14 +44,29 @@ def _idle() -> None:
 
 async def _work(request: bytes, reply: Callable[[Reply, object], None]) -> None:
     async def is_prepared() -> bool | None:
-        return HOME.root.exists() or None
+        return IDLE_VARIABLE not in os.environ or HOME.root.exists() or None
 
+    _cancel_at_end_of_input()
     try:
         work = decode_request(request)
         await until("the console's container did not start", is_prepared, PREPARE_TIMEOUT_S)
         reply(Reply.RESULT, await work(HOME, partial(reply, Reply.NOTE)))
     except (CliError, LabError) as error:
         reply(Reply.ERROR, error)
+    except asyncio.CancelledError:
+        reply(Reply.RESULT, None)
+
+
+def _cancel_at_end_of_input() -> None:
+    loop = asyncio.get_running_loop()
+    task = asyncio.current_task()
+    assert task is not None
+
+    def cancel() -> None:
+        loop.remove_reader(sys.stdin.fileno())
+        task.cancel()
+
+    loop.add_reader(sys.stdin.fileno(), cancel)
 
 
 def _serve() -> None:

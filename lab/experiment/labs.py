@@ -30,6 +30,8 @@ class LabChoice:
     fabric: str = ANY_PORT.name
     api: str = ""
     record: LabRecord | None = None
+    console: str | None = None
+    """The console's container, if `api` is published by a Compose lab."""
 
     def __str__(self) -> str:
         if self.record:

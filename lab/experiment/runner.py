@@ -6,6 +6,7 @@ import itertools
 import json
 import os
 import sys
+import tempfile
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
@@ -18,8 +19,10 @@ import uvloop
 import hvlab
 from agent.memory.io.guest_memory import available_bytes
 from cli.errors import CliError
-from lab.containers.remote import Report, run_on_fabric
+from hvlab.io.site import Site
+from lab.containers.remote import Report, has_this_version, run_at, run_on_fabric
 from lab.containers.remote_messages import PartialResult
+from lab.containers.shared_folder import shared_lab
 from lab.containers.temporary_lab import ComposeFabric, engine_for
 from lab.errors import LabError, TopologyError
 from lab.experiment import one_run
@@ -43,6 +46,7 @@ from lab.report.page import Machine
 from lab.topology.topology import Topology
 from protocol.io.clock import boottime
 from protocol.units import exact_size, plural
+from protocol.workload import BUILTIN_TRACES, parse_workload
 
 FORECAST_S = 5.0
 LIBRARIES = ("numpy", "uvloop", "zstandard")
@@ -234,6 +238,8 @@ def do_runs(
     record(start)
     with engine_for(lab.fabric, lambda _line: None), scratch_folder(experiment) as scratch:
         run_all = _run_in_containers if lab.fabric == COMPOSE else _run_all
+        if _can_run_in_console(experiment, lab):
+            run_all = _run_in_console
         uvloop.run(run_all(experiment, todo, lab, scratch, record, predict=predict))
 
 
@@ -292,6 +298,54 @@ async def _run_in_containers(
         await run_on_fabric(
             work, topology, ComposeFabric(), Home.temporary(scratch / "home"), on_note, on_run
         )
+
+
+def _can_run_in_console(experiment: Experiment, lab: LabChoice) -> bool:
+    if lab.console is None:
+        return False
+    traces = {parse_workload(case.workload).trace for case in experiment.cases}
+    if not traces <= {"", *BUILTIN_TRACES}:
+        reason = "the trace files are on the host"
+    elif not has_this_version(Site(container=lab.console)):
+        reason = "it has another version of hvlab"
+    else:
+        return True
+    print(
+        f"Only the Compose lab's API is used, without faults or links, because {reason}.",
+        file=sys.stderr,
+    )
+    return False
+
+
+async def _run_in_console(
+    experiment: Experiment,
+    todo: Sequence[tuple[int, Case]],
+    lab: LabChoice,
+    scratch: Path,
+    record: Callable[[Run], None],
+    *,
+    predict: bool,
+) -> None:
+    def on_progress(run: str | PartialResult) -> None:
+        assert isinstance(run, PartialResult)
+        record(json.loads(run.json))
+
+    assert lab.console is not None
+    work = partial(_run_in_enclosing_lab, experiment, todo, predict=predict)
+    await run_at(Site(container=lab.console), work, on_progress)
+
+
+async def _run_in_enclosing_lab(
+    experiment: Experiment,
+    todo: Sequence[tuple[int, Case]],
+    _home: Home,
+    report: Report,
+    *,
+    predict: bool,
+) -> None:
+    lab = LabChoice(api=os.environ["HVLAB_API"], record=shared_lab())
+    with tempfile.TemporaryDirectory(prefix="hvlab-experiment-") as scratch:
+        await _run_series(experiment, todo, lab, Home(Path(scratch)), report, predict=predict)
 
 
 async def _run_series(
