@@ -34,6 +34,7 @@ __all__ = [
     "EXIT_USAGE",
     "BadRequest",
     "CliError",
+    "DiskFull",
     "Inconclusive",
     "InternalError",
     "Interrupted",
@@ -64,6 +65,19 @@ class Interrupted(CliError):
     """The user pressed Ctrl-C."""
 
     code = "interrupted"
+
+
+class DiskFull(CliError):
+    """A file system of this machine, or the user's quota on it, is full."""
+
+    code = "local-disk-full"
+
+    def __init__(self, error: OSError) -> None:
+        place = error.filename or "a file"  # a failed write names none
+        super().__init__(
+            f"cannot write {place} ({error.strerror}), so the command may be partly done: free "
+            "space, and repeat it. Labs are in HVLAB_HOME, by default ~/.local/state/hvlab"
+        )
 
 
 class InternalError(CliError):

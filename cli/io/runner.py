@@ -1,5 +1,6 @@
 """Runs a command: finds the API, opens a session, and maps every outcome to an exit code."""
 
+import errno
 import functools
 import json
 import os
@@ -20,6 +21,7 @@ from cli.errors import (
     EXIT_FAILED,
     EXIT_USAGE,
     CliError,
+    DiskFull,
     InternalError,
     Interrupted,
     NoApi,
@@ -202,6 +204,8 @@ def invoke(
     except Exception as exc:
         if os.environ.get("HVLAB_DEBUG"):
             traceback.print_exc()
+        if isinstance(exc, OSError) and exc.errno in (errno.ENOSPC, errno.EDQUOT):
+            return _report_error(runner, args, DiskFull(exc), EXIT_FAILED)
         message = f"internal error ({type(exc).__name__}: {exc})"
         hint = "set HVLAB_DEBUG=1 for a traceback"
         return _report_error(

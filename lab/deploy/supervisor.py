@@ -5,6 +5,7 @@ on those whose pid and start time still match.
 """
 
 import dataclasses
+import shutil
 import signal
 from collections.abc import Callable
 from pathlib import Path
@@ -303,6 +304,11 @@ async def _restart(
                 f"{old.name} is still running as pid {old.pid}: kill it before a restart"
             )
         in_use.require_parts(record.state_dir, in_use.parts_of_program(old.argv))
+        if shutil.which(old.argv[0]) is None:
+            raise StartFailed(
+                f"cannot start {old.name}, because {old.argv[0]} has been moved or removed: run "
+                f"hvlab down --keep --name {record.name}, and then hvlab up --name {record.name}"
+            )
         await kill([old.process])  # workers exit with their agent; make sure of it
         log, is_ours = record.log_path(old.name), not isinstance(old, StoreRecord)
         started = spawn(old.name, old.argv, log, reports_ready=is_ours, namespace=old.namespace)
