@@ -10,7 +10,7 @@
 #
 # To build without a network, pass PIP_NO_INDEX=1, and fill a folder `packages` beside
 # requirements-runtime.lock with its wheels and with folders `powershell` and `linux-image`. For
-# Linux guests, BASE then needs QEMU and ssh, and for VHDX files qemu-img.
+# Linux guests, BASE then needs QEMU, ssh and e2fsprogs, and for VHDX files qemu-img.
 #
 # The build's downloads, except apt's, also trust the certificate authorities in `packages/ca.pem`.
 ARG BASE=python:3.13-slim
@@ -31,15 +31,15 @@ RUN . /packages/trust.sh && python3 -m venv /opt/hvlab \
     && /opt/hvlab/bin/pip install --quiet --require-hashes --find-links /packages \
         --requirement /packages/requirements-runtime.lock
 
-# Only what the installer imports is copied, so that most changes of the source download nothing.
+# The next stages copy only what their programs import, so that other changes of the source download
+# and compile nothing. Two base classes stand in for the lists of errors, which change often.
 FROM dependencies AS powershell
 ARG POWERSHELL=yes
 ARG HVLAB_CONDA_MIRROR
 WORKDIR /source
-COPY cli/errors.py cli/
-COPY hvlab/_client_errors.py hvlab/
-COPY protocol/errors.py protocol/
 COPY protocol/io/user_cache.py protocol/io/
+RUN mkdir cli && echo 'class CliError(Exception): pass' >cli/errors.py \
+    && echo 'class Refused(Exception): message = property(str)' >protocol/errors.py
 COPY cli/pwsh/io/cache.py cli/pwsh/io/download.py cli/pwsh/io/install.py cli/pwsh/io/
 RUN . /packages/trust.sh && if [ "$POWERSHELL" = no ]; then mkdir /opt/powershell; \
     elif [ -d /packages/powershell ]; then mv /packages/powershell /opt/powershell; \
@@ -47,6 +47,19 @@ RUN . /packages/trust.sh && if [ "$POWERSHELL" = no ]; then mkdir /opt/powershel
         echo "warning: building without PowerShell" >&2; \
         rm -rf /opt/powershell; mkdir /opt/powershell; fi \
     && chmod -R a+rX /opt/powershell
+
+# Otherwise every new container would compile PowerShell's modules. Any user may write to the cache,
+# because a container can run under the user's own id, and a strict lab compiles more.
+FROM powershell AS modules
+ENV PATH=$PATH:/opt/powershell/bin XDG_CACHE_HOME=/cache/hvlab
+COPY cli/pwsh/io/build.py cli/pwsh/io/
+COPY cli/pwsh/base cli/pwsh/base
+COPY cli/pwsh/bin cli/pwsh/bin
+COPY cli/pwsh/catalogue cli/pwsh/catalogue
+COPY cli/pwsh/modules cli/pwsh/modules
+RUN mkdir --parents "$XDG_CACHE_HOME/hvlab" \
+    && if command -v pwsh; then /opt/hvlab/bin/python -m cli.pwsh.io.build; fi \
+    && chmod -R a+rwX "$XDG_CACHE_HOME"
 
 FROM dependencies AS linux
 ARG LINUX=yes
@@ -61,13 +74,30 @@ RUN . /packages/trust.sh && if [ "$LINUX" = no ]; then mkdir /opt/linux-image; \
         echo "warning: building without Linux guests" >&2; mkdir -p /opt/linux-image; fi \
     && chmod -R a+rX /opt/linux-image
 
+# The packages and hvlab are separate layers, so that a change of the source replaces a small one.
+FROM dependencies AS libraries
+RUN /opt/hvlab/bin/pip uninstall --quiet --yes pip setuptools
+
 FROM dependencies AS build
 WORKDIR /source
-COPY . .
-RUN /opt/hvlab/bin/pip install --quiet --no-index --no-deps --no-build-isolation . \
-    && /opt/hvlab/bin/pip uninstall --quiet --yes pip setuptools
+COPY pyproject.toml setup.py README.md LICENSE ./
+COPY agent agent
+COPY cli cli
+COPY console console
+COPY coordinator coordinator
+COPY hvlab hvlab
+COPY lab lab
+COPY linux_image linux_image
+COPY protocol protocol
+COPY san san
+COPY shell shell
+RUN /opt/hvlab/bin/pip install --quiet --no-index --no-deps --no-build-isolation \
+    --no-warn-script-location --root /installed .
 
-FROM ${BASE}
+FROM ${BASE} AS programs
+# Python's images come without compiled files, and the lab's user cannot write any.
+RUN python3 -c 'import compileall, re, sysconfig; compileall.compile_dir( \
+    sysconfig.get_path("stdlib"), rx=re.compile("/(site-packages|tests?|idlelib)/"), quiet=2)'
 # New volumes inherit the owner and mode of these folders.
 RUN useradd --uid 10001 --no-create-home --home-dir /var/lib/hvlab --shell /usr/sbin/nologin hvlab \
     && install --directory --owner hvlab --group hvlab --mode 0700 \
@@ -79,6 +109,8 @@ RUN wanted=; \
     if ! command -v qemu-img; then wanted=qemu-utils; lacking="exports and imports of VHDX files"; fi; \
     if [ -f /opt/linux-image/image.json ] && ! command -v qemu-system-x86_64; then \
         wanted="$wanted qemu-system-x86 openssh-client"; lacking="Linux guests${lacking:+, and $lacking}"; fi; \
+    if [ -f /opt/linux-image/image.json ] && ! command -v mke2fs; then \
+        wanted="$wanted e2fsprogs"; lacking="${lacking:+$lacking, and }VMs from container images"; fi; \
     if [ -n "$wanted" ]; then \
         install="apt-get -qq install --no-install-recommends $wanted"; \
         if apt-get -qq update --error-on=any && $install --download-only; then \
@@ -87,16 +119,23 @@ RUN wanted=; \
         rm -rf /var/lib/apt/lists/* /var/cache/apt/archives/*.deb; \
     fi
 COPY --from=powershell /opt/powershell /opt/powershell
-COPY --from=build /opt/hvlab /opt/hvlab
+COPY --from=libraries /opt/hvlab /opt/hvlab
+COPY --from=modules /cache /var/cache
+COPY --from=build /installed/opt/hvlab /opt/hvlab
 ENV PYTHONUNBUFFERED=1 PATH=/opt/hvlab/bin:$PATH:/opt/powershell/bin XDG_CACHE_HOME=/var/cache/hvlab \
     HVLAB_LINUX_IMAGE=/opt/linux-image \
     HVLAB_PWSH_REMEDY="the image lacks it because a download failed or HVLAB_POWERSHELL was no; on the host, put any certificate authority of your company into packages/ca.pem, and run docker compose build --no-cache" \
     HVLAB_QEMU_REMEDY="a download failed or HVLAB_LINUX was no; on the host, run docker compose build --no-cache, then docker compose up"
-# Every new container would compile PowerShell's modules again. Any user may write to the cache,
-# because a container can run under the user's own id, and a strict lab compiles more.
-RUN mkdir --parents "$XDG_CACHE_HOME/hvlab" \
-    && if command -v pwsh; then python -m cli.pwsh.io.build; fi \
-    && chmod -R a+rwX "$XDG_CACHE_HOME"
+
+# Checks the lab's topology file. An edit changes the image, so that Compose restarts the lab.
+FROM programs AS topology
+ARG HVLAB_TOPOLOGY_FILE
+ARG HVLAB_TOPOLOGY
+COPY compose/*.yaml /compose/
+RUN python -m lab.containers.edited_topology /compose
+
+FROM programs
+COPY --from=topology /opt/topology /opt/topology
 USER hvlab
 ENTRYPOINT ["/opt/hvlab/bin/python", "-m"]
 CMD ["agent", "--help"]

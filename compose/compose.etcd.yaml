@@ -1,4 +1,5 @@
 # Made by: hvlab topology compose compose/topology.etcd.yaml --build ..
+# To change the lab, edit topology.etcd.yaml and run docker compose up.
 
 # All of hvlab's containers run one image.
 x-hvlab: &hvlab
@@ -7,7 +8,6 @@ x-hvlab: &hvlab
   cap_drop: [ALL]
   security_opt: ['no-new-privileges:true']
   logging: {driver: json-file, options: {max-size: 16m, max-file: '5'}}
-  pull_policy: never
 
 # A supervisor shapes the container's links and injects faults. Its program runs unprivileged,
 # with the arguments that follow from the topology in lab_folder.
@@ -16,6 +16,7 @@ x-program: &program
   user: root
   cap_add: [NET_ADMIN, SETGID, SETUID, KILL]
   pid: service:lab_folder
+  pull_policy: never
 
 # A node is healthy once the VMs that should run do.
 x-node: &node
@@ -336,6 +337,7 @@ services:
       node2: {condition: service_started}
       node3: {condition: service_started}
     pid: service:lab_folder
+    pull_policy: never
 
   # Forwards clients to the VM web01, on whichever node it runs.
   web01:
@@ -357,6 +359,7 @@ services:
       timeout: 30s
       retries: 5
       start_period: 300s
+    pull_policy: never
 
   # Starts first: it prepares the folder and owns the process ids that the others share.
   lab_folder:
@@ -372,11 +375,14 @@ services:
       HVLAB_API: http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.2:8480,http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.3:8480,http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.4:8480
       HVLAB_LAB_OPERATORS_PREFIX: ${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}
       HVLAB_LAB_STORE_PREFIX: ${HVLAB_LAB_STORE_PREFIX:-10.198.77}
-      HVLAB_TOPOLOGY: |
+      HVLAB_MANAGEMENT_PREFIX: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}
+      HVLAB_MIGRATION_PREFIX: ${HVLAB_MIGRATION_PREFIX:-10.0.2}
+      HVLAB_TOPOLOGY_FILE: topology.etcd.yaml
+      HVLAB_TOPOLOGY: &id001 |
         name: containers
         networks:
-          management: {subnet: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.0/24, gateway: true}
-          migration: {subnet: ${HVLAB_MIGRATION_PREFIX:-10.0.2}.0/24}
+          management: {subnet: 10.0.1.0/24, gateway: true}
+          migration: {subnet: 10.0.2.0/24}
         nodes:
           node1: {memory: 2GiB, switches: [external]}
           node2: {memory: 2GiB, switches: [external]}
@@ -404,6 +410,9 @@ services:
         HVLAB_DEBIAN_MIRROR: null
         PIP_INDEX_URL: null
         PIP_NO_INDEX: null
+        HVLAB_TOPOLOGY_FILE: topology.etcd.yaml
+        HVLAB_TOPOLOGY: *id001
+    pull_policy: ${HVLAB_PULL_POLICY:-build}
 
 # Containers of your own get their addresses from ip_range.
 networks:

@@ -1,4 +1,6 @@
 # Sixteen nodes, for larger drains, placements and regroups. Uses about 4 GB of memory when idle.
+#
+# After an edit, run docker compose up. It restarts the lab, and keeps the VMs and their disks.
 name: containers
 networks:
   management: {subnet: 10.0.1.0/24, gateway: true}
@@ -28,6 +30,6 @@ san:
   luns:
     - {name: data1, size: 1GiB, use: volume}
     - {name: quorum1, size: 64MiB}
-vms:  # samples, created on the first start only
+vms:
   web01: {memory: 128MiB, disk: 64MiB, node: node1, switch: external, workload: service}
   db01: {memory: 256MiB, disk: 64MiB, node: node2, workload: "ledger:rate=20/s"}

@@ -1,5 +1,7 @@
 # The same lab with all traffic on one gigabit network. Heartbeats have the highest priority, and
 # migrations the lowest.
+#
+# After an edit, run docker compose up. It restarts the lab, and keeps the VMs and their disks.
 name: containers
 networks:
   lan:
@@ -25,6 +27,6 @@ san:
     - {name: data1, size: 1GiB, use: volume}
     - {name: data2, size: 512MiB}
     - {name: quorum1, size: 64MiB}
-vms:  # samples, created on the first start only
+vms:
   web01: {memory: 128MiB, disk: 64MiB, node: node1, switch: external, workload: service}
   db01: {memory: 256MiB, disk: 64MiB, node: node2, workload: "ledger:rate=20/s"}

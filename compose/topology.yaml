@@ -1,5 +1,7 @@
 # Four nodes as containers: a gigabit network each for management, live migration, CSV with
 # heartbeats, and storage; a shared volume, a free disk, and the witness on a LUN.
+#
+# After an edit, run docker compose up. It restarts the lab, and keeps the VMs and their disks.
 name: containers
 networks:
   management: {subnet: 10.0.1.0/24, rate: 1Gbit/s, gateway: true}
@@ -18,6 +20,6 @@ san:
     - {name: data1, size: 1GiB, use: volume}
     - {name: data2, size: 512MiB}
     - {name: quorum1, size: 64MiB}
-vms:  # samples, created on the first start only
+vms:
   web01: {memory: 128MiB, disk: 64MiB, node: node1, switch: external, workload: service}
   db01: {memory: 256MiB, disk: 64MiB, node: node2, workload: "ledger:rate=20/s"}

@@ -10,6 +10,7 @@ from cli.errors import UsageError
 from cli.io.runner import LiveRunner, run
 from cli.session import ApiUrl, CommonOptions, Json, examples
 from lab.commands.labs import find_api, print_json, progress_printer
+from lab.errors import LabError
 from protocol.processors import PROCESSORS
 from protocol.units import parse_seconds, plural
 
@@ -114,6 +115,10 @@ def compose(
             "file. Implies --console.",
         ),
     ] = None,
+    output: Annotated[
+        Path | None,
+        typer.Option(metavar="FILE", help="Write to this file, unless the topology has a mistake."),
+    ] = None,
 ) -> None:
     """Print a Docker Compose file that runs the topology in containers."""
     from lab.containers.addressing import unsupported_links
@@ -124,7 +129,15 @@ def compose(
     text = compose_text(definition, topology, console, build)
     if unshaped := unsupported_links(definition):
         typer.echo(f"delay and loss are not applied to: {', '.join(unshaped)}", err=True)
-    typer.echo(text, nl=False)
+    if output is None:
+        typer.echo(text, nl=False)
+        return
+    if output.resolve() == Path(topology).resolve():
+        raise typer.BadParameter(f"{output} is the topology: choose another file for --output")
+    try:
+        output.write_text(text, encoding="utf-8")
+    except OSError as error:
+        raise LabError(f"cannot write {output}: {error.strerror}") from error
 
 
 @group.command(

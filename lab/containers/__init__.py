@@ -3,7 +3,8 @@
 Start with `compose_file`, which generates the compose file with the help of `addressing`, `stores`
 and `wires`. `complete_file` adds the console and the supervisors, and `compose_yaml` writes it.
 `image`, `docker` and `engine` provide the image and the container engine.
-`temporary_lab` starts a lab for one run, and `remote` does the run in it.
+`temporary_lab` starts a lab for one run, and `remote` does a run in it or in the user's lab.
+`edited_topology` carries an edit of the topology file into the lab.
 
 In the lab of `docker compose up`, `console_service` and `bootstrap` form the cluster, and
 `shared_folder` explains how faults get in. `readiness` decides when `up --wait` returns, and

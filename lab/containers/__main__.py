@@ -54,7 +54,8 @@ def build(as_shipped: AsShipped = False) -> None:
 def up(profiles: Profiles = None) -> None:
     """Start the containers and wait until they have formed the cluster."""
     note("starting the containers and forming the cluster")
-    compose(profiles or [], "up", "--detach")
+    options = () if image.has_base_image() else ("--no-build",)
+    compose(profiles or [], "up", "--detach", *options)
     note(f"the console is at {runner.run(console_url())}")
     note(f"the cluster is ready. To use hvlab in this shell: export HVLAB_API={api_urls()}")
 

@@ -5,6 +5,7 @@ import shlex
 from collections.abc import Mapping
 from dataclasses import replace
 from ipaddress import IPv4Network
+from pathlib import Path
 from typing import Any
 
 import yaml
@@ -42,7 +43,7 @@ from lab.errors import LabError
 from lab.net.fabric.layout import Layout
 from lab.net.netns.naming import OPERATORS
 from lab.topology.san import SAN
-from lab.topology.topology import Topology, dump_topology
+from lab.topology.topology import Topology, dump_topology, parse_topology
 from protocol.tokens import TOKEN_VARIABLE
 
 CONSOLE_MODULE = "lab.containers.console_service"
@@ -64,6 +65,8 @@ FOLDER_MODULE = "lab.containers.folder_service"
 SUPERVISOR_MODULE = "lab.containers.supervisor"
 
 TOPOLOGY_VARIABLE = "HVLAB_TOPOLOGY"
+FILE_VARIABLE = "HVLAB_TOPOLOGY_FILE"
+PULL_POLICY_VARIABLE = "HVLAB_PULL_POLICY"
 BUILD_ARGUMENTS = {
     "BASE": "${HVLAB_BASE:-python:3.13-slim}",
     "POWERSHELL": "${HVLAB_POWERSHELL:-yes}",
@@ -116,12 +119,35 @@ def complete_document(
         for service in services.values():
             if service["image"] == IMAGE:
                 service["pull_policy"] = "never"
+        # Every `up` builds, or it would start the old code after a `git pull`.
+        services[FOLDER_SERVICE]["pull_policy"] = _reference(PULL_POLICY_VARIABLE, default="build")
     references = {
         prefix: _reference(variable, default=prefix)
         for prefix, variable in prefix_variables(spec["networks"]).items()
     }
     settable: Document = _with_prefixes(spec, references)
     return settable
+
+
+def _follow_file(spec: Document, topology: Topology, name: str) -> None:
+    """Let the build read the topology file of this name at each `up`: see `edited_topology`."""
+    service = spec["services"][FOLDER_SERVICE]
+    settings = {FILE_VARIABLE: name.replace("$", "$$"), TOPOLOGY_VARIABLE: _as_variable(topology)}
+    del service["environment"][TOPOLOGY_VARIABLE]
+    for prefix, variable in prefix_variables(document(topology)["networks"]).items():
+        service["environment"][variable] = _reference(variable, default=prefix)
+    service["environment"] |= settings
+    service["build"]["args"] |= settings
+
+
+def with_moved_subnets(topology: Topology, environ: Mapping[str, str]) -> Topology:
+    variables = prefix_variables(document(topology)["networks"])
+    prefixes = {prefix: environ.get(variable, prefix) for prefix, variable in variables.items()}
+    return parse_topology(_with_prefixes(dump_topology(topology), prefixes))
+
+
+def _as_variable(topology: Topology) -> str:
+    return dump_yaml(yaml.safe_load(dump_topology(topology))).replace("$", "$$")
 
 
 def _complete_layout(topology: Topology) -> Layout:
@@ -209,9 +235,7 @@ def _supervise(spec: Document, topology: Topology, layout: Layout) -> None:
         "environment": {
             "HVLAB_API": console["environment"]["HVLAB_API"],
             **prefixes,
-            TOPOLOGY_VARIABLE: dump_yaml(yaml.safe_load(dump_topology(topology))).replace(
-                "$", "$$"
-            ),
+            TOPOLOGY_VARIABLE: _as_variable(topology),
         },
     }
     spec["volumes"][FOLDER_SERVICE] = {}
@@ -330,7 +354,19 @@ def compose_text(
     else:
         return f"# Made by: {command}\n{dump_yaml(document(topology))}"
     spec = complete_document(topology, build_context, has_vm_proxies=True)
-    return f"# Made by: {command}\n\n{_readable(spec, topology)}"
+    file = Path(source)
+    if build_context == ".." and _is_read_by_build(file):
+        _follow_file(spec, topology, file.name)
+        advice = f"To change the lab, edit {file.name} and run docker compose up."
+    else:
+        advice = "This file has a copy of the topology. After an edit, run that command again."
+    return f"# Made by: {command}\n# {advice}\n\n{_readable(spec, topology)}"
+
+
+def _is_read_by_build(file: Path) -> bool:
+    """The Dockerfile copies the YAML files of its own folder."""
+    is_in_folder = all(file.with_name(name).is_file() for name in ("Dockerfile", "run.yaml"))
+    return is_in_folder and file.suffix == ".yaml" and not file.is_symlink()
 
 
 def _readable(spec: Document, topology: Topology) -> str:

@@ -24,10 +24,10 @@ class Group:
 
 
 class _Dumper(yaml.SafeDumper):
-    """Repeats values instead of inventing anchors, and puts short collections on one line."""
+    """Uses anchors only for text of several lines, and puts short collections on one line."""
 
     def ignore_aliases(self, data: Any) -> bool:
-        return True
+        return not (isinstance(data, str) and "\n" in data)
 
     def represent_text(self, text: str) -> yaml.ScalarNode:
         """Write text of several lines as a block."""

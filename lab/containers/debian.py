@@ -9,7 +9,7 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
-from lab.containers.docker import FOLDER, ROOT, run_command
+from lab.containers.docker import ROOT, run_command
 from lab.containers.machine_image import powershell_prefix
 from linux_image.io.cache import require_image
 
@@ -17,7 +17,7 @@ BASE = "hvlab-base"
 SUITE = "trixie"
 """The Debian release of the Dockerfile's default base. It has the same version of Python."""
 
-LINUX_PACKAGES = ("qemu-system-x86", "qemu-utils", "openssh-client")
+LINUX_PACKAGES = ("qemu-system-x86", "qemu-utils", "openssh-client", "e2fsprogs")
 PACKAGES = "packages"
 """The folder in which the Dockerfile looks for pre-downloaded packages."""
 
@@ -57,7 +57,7 @@ def _copy_checkout(target: Path) -> None:
     target.mkdir()
     ignored = (ROOT / ".dockerignore").read_text(encoding="ascii").splitlines()
     allowed = [line[1:] for line in ignored if line.startswith("!") and line[1:] != PACKAGES]
-    for name in (*allowed, FOLDER.name, ".dockerignore"):
+    for name in {*(pattern.partition("/")[0] for pattern in allowed), ".dockerignore"}:
         if (ROOT / name).is_dir():
             clean = shutil.ignore_patterns("__pycache__")
             shutil.copytree(ROOT / name, target / name, ignore=clean)

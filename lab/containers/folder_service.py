@@ -10,12 +10,14 @@ import signal
 import sys
 from collections import defaultdict
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from lab.containers.addressing import STATE, build_layout
-from lab.containers.complete_file import TOPOLOGY_VARIABLE, supervised_commands
+from lab.containers.addressing import STATE, build_layout, unsupported_links
+from lab.containers.complete_file import supervised_commands
 from lab.containers.compose_file import SECRET_FOLDER, WITNESS, witness_folder
+from lab.containers.edited_topology import IMAGE_FOLDER, topology_to_start
 from lab.containers.record import empty_record, with_programs
 from lab.containers.shared_folder import (
     FOLDER,
@@ -35,7 +37,8 @@ from lab.home import NEVER_STARTED, write_record
 from lab.net.fabric.layout import SUPERVISED
 from lab.process.procfs import Process
 from lab.topology.san import SAN
-from lab.topology.topology import Topology, parse_topology
+from lab.topology.topology import Topology
+from protocol.io import short_log
 from protocol.io.breakpoints import FOLDER as BREAKPOINTS
 
 
@@ -79,8 +82,12 @@ def _link(name: str, target: Path) -> None:
 
 def main() -> None:
     signal.signal(signal.SIGTERM, lambda _signal, _frame: sys.exit())
+    short_log.enable()
+    warn = partial(short_log.log, level="warning")
     try:
-        topology = parse_topology(os.environ[TOPOLOGY_VARIABLE], TOPOLOGY_VARIABLE)
+        topology = topology_to_start(os.environ, IMAGE_FOLDER, FOLDER, warn)
+        if links := unsupported_links(topology):
+            warn(f"Not applied: the delay, loss or half duplex of {', '.join(links)}.")
         prepare(topology, os.environ["HVLAB_API"])
     except LabError as error:
         sys.exit(f"hvlab: {error}")

@@ -11,6 +11,7 @@ from cli.errors import Interrupted
 from cli.io import runner
 from hvlab._paths import child_environment
 from lab.containers import debian, engine, image
+from lab.containers.complete_file import PULL_POLICY_VARIABLE
 from lab.containers.docker import (
     FOLDER,
     IMAGE,
@@ -65,6 +66,7 @@ def run(
             folder, builds = checkout / FOLDER.name, True
             os.environ.update(debian.ENVIRONMENT)
         elif not builds:
+            os.environ[PULL_POLICY_VARIABLE] = "never"
             powershell = image.build_from_machine(note, powershell=powershell)
         flags = (
             ["--build"] * builds + ["--powershell"] * powershell + ["--linux"] * (builds and linux)

@@ -62,7 +62,8 @@ def test_one_service_builds_the_image_and_none_pulls_it(name):
     (first,) = (service for service in ours if "build" in service)
     assert (ROOT / "compose" / first["build"]["context"] / first["build"]["dockerfile"]).is_file()
     assert "depends_on" not in first
-    assert {service["pull_policy"] for service in ours} == {"never"}
+    assert first["pull_policy"] == "${HVLAB_PULL_POLICY:-build}"
+    assert {service["pull_policy"] for service in ours if service is not first} == {"never"}
 
 
 def test_single_commands_use_the_labs_image_and_have_no_network():
