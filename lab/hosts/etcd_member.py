@@ -46,10 +46,6 @@ class EtcdMember:
             name, _, url = entry.partition("=")
             self._others.setdefault(name, []).append(url)
         self.rank = sum(name < self.name for name in self._others)
-        self._listen_urls = {
-            option: program.value(option, folder).split(",")
-            for option in ("--listen-client-urls", "--listen-peer-urls")
-        }
         self._peer_urls = self._others.pop(self.name, [])
         try:
             self._tls = client_context(folder / CA, folder / CERTIFICATE, folder / KEY)
@@ -83,15 +79,6 @@ class EtcdMember:
                     f"the etcd member {self.name} has run before, but {self.data_dir} has no data: "
                     f"mount its disk, or, if that is lost, run hvlab hosts replace {self._folder}"
                 )
-
-    def listen_options(self, absent: Collection[str]) -> list[str]:
-        """Return options that leave out these addresses, since etcd would not start with them."""
-        options = []
-        for option, urls in self._listen_urls.items():
-            usable = [url for url in urls if urlsplit(url).hostname not in absent]
-            if usable and usable != urls:
-                options += [option, ",".join(usable)]
-        return options
 
     async def until_startable(self) -> tuple[str, ...]:
         """Return `start_options` once the other members answer."""
@@ -226,6 +213,19 @@ class EtcdMember:
             yield gateway
         finally:
             await gateway.close()
+
+
+def without_listeners(argv: Sequence[str], absent: Collection[str]) -> list[str]:
+    """Take absent addresses out of etcd's command line, since it would not start with them.
+
+    Repeating an option would not do: etcd 3.5 adds the URLs up.
+    """
+    changed = list(argv)
+    for option in ("--listen-client-urls", "--listen-peer-urls"):
+        index = argv.index(option) + 1
+        urls = [url for url in argv[index].split(",") if urlsplit(url).hostname not in absent]
+        changed[index] = ",".join(urls) or argv[index]
+    return changed
 
 
 async def _confirm_majority(gateway: Gateway) -> None:

@@ -26,7 +26,7 @@ from lab.deploy import in_use
 from lab.deploy.etcd import find_executable
 from lab.errors import LabError
 from lab.hosts.empty_member import Wait
-from lab.hosts.etcd_member import EtcdMember
+from lab.hosts.etcd_member import EtcdMember, without_listeners
 from lab.hosts.manifest import LOGS, STATE, Manifest, Program, read_manifest
 from lab.hosts.node_service import NodeService, Report
 from lab.polling import Poll
@@ -148,6 +148,7 @@ class EtcdChild(Child):
         super().__init__(program, folder)
         self._member = EtcdMember(program, folder)
         self._report = report
+        self._full_argv = self._argv
         self._left_out: list[str] = []
         """The addresses that were absent when the current process started."""
 
@@ -156,7 +157,8 @@ class EtcdChild(Child):
 
     async def _spawn(self, *more_options: str) -> None:
         self._left_out = list(filter(is_absent, self.program.addresses))
-        await super()._spawn(*more_options, *self._member.listen_options(self._left_out))
+        self._argv = without_listeners(self._full_argv, self._left_out)
+        await super()._spawn(*more_options)
 
     async def start(self) -> None:
         """Leave a start that must wait to `keep_running`."""
