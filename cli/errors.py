@@ -61,6 +61,12 @@ class NoLinuxImage(CliError):
     code = "no-linux-image"
 
 
+class BadContainerImage(CliError):
+    """A saved container image cannot be converted to a disk."""
+
+    code = "bad-disk-image"
+
+
 class Interrupted(CliError):
     """The user pressed Ctrl-C."""
 

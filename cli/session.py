@@ -6,6 +6,7 @@ Also defines the options that all commands share. The implementations are in `cl
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
+from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, Protocol
 
 import rich.console
@@ -156,6 +157,9 @@ class Session(Protocol):
 
     async def require_linux_image(self) -> None:
         """Build the Linux guest image if the lab is on this machine and there is none yet."""
+
+    def convert_container_image(self, path: Path) -> str:
+        """Convert it where the lab reads it, and return its folder. Blocks until done or Ctrl-C."""
 
     async def ask(self, question: str) -> str | None:
         """Ask a question and read the answer from the terminal or a pipe.

@@ -1,4 +1,4 @@
-"""What pytest shows about a lab when a test fails: scripts, calls, disruptions, a time line."""
+"""What pytest shows of a failed test's lab: scripts, calls, disruptions, consoles, a time line."""
 
 import asyncio
 import textwrap
@@ -43,6 +43,9 @@ def sections(lab: Lab) -> Iterator[tuple[str, str]]:
         yield f"disruptions in {lab.name}", _tail(lines, len(lines))
     with ThreadPoolExecutor(1) as thread:  # this thread's event loop belongs to the tests
         entries = thread.submit(asyncio.run, _time_line(lab)).result()
+        consoles = thread.submit(asyncio.run, _consoles(lab)).result()
+    for vm, lines in consoles.items():
+        yield f"console of {vm}", _tail(lines, OUTPUT_LINES)
     lines = [
         f"{_precise_clock(entry.at)} {entry.kind:<9} {entry.text}"
         for entry in sorted(entries, key=lambda entry: entry.at - entry.clock_step_s)
@@ -61,6 +64,26 @@ def _disruption_lines(lab: Lab) -> list[str]:
     if len(ranked) > len(shown):
         lines.append(f"... and {len(ranked) - len(shown)} more")
     return lines + [f"{vm} may have had more: {why}" for vm, why in account.unobserved.items()]
+
+
+async def _consoles(lab: Lab) -> dict[str, list[str]]:
+    """Return what each Linux guest has printed since its last boot."""
+    try:
+        rows = await asyncio.wait_for(lab._api.get("/vms"), EVENTS_TIMEOUT_S)
+    except (LabError, TimeoutError):
+        return {}  # the time line says that the API is down
+    addresses = {row["name"]: row["address"] for row in rows if row.get("ports")}
+    if not addresses:
+        return {}
+    try:
+        observer = lab._find_site().observer()
+        try:
+            lines = observer.ask("consoles", *addresses.values())
+        finally:
+            observer.kill()
+    except LabError as error:
+        return {vm: [f"The console cannot be read: {error}."] for vm in addresses}
+    return {vm: lines[address] for vm, address in addresses.items()}
 
 
 async def _time_line(lab: Lab) -> list[Entry]:

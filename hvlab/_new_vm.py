@@ -41,9 +41,11 @@ def translate(options: Mapping[str, Any]) -> NewVm:
     for flag, (key, value) in FLAGS.items():
         if fields.pop(flag, False) and fields.setdefault(key, value) != value:
             raise ValueError(f"{flag}=True contradicts {key}={fields[key]!r}: pass only one")
-    for key in ("kernel", "initrd", "disk_image"):
+    for key in ("kernel", "initrd", "disk_image", "container_image"):
         if fields.get(key):
             fields[key] = os.path.abspath(fields[key])  # noqa: PTH100 - keeps symbolic links
+    if "port" in fields:
+        fields["ports"] = _pop_lists(fields, "port", "ports")
     if parents := _pop_lists(fields, "parent", "parents"):
         fields["parents"] = parents
 

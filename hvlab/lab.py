@@ -45,6 +45,8 @@ from hvlab.faults import (
 from hvlab.io.api import Api
 from hvlab.io.calls import read_calls
 from hvlab.io.command import Command, CommandPool, in_thread
+from hvlab.io.container_images import convert_image
+from hvlab.io.guest_ports import PortForwards, find_endpoint
 from hvlab.io.shell import run_shell
 from hvlab.io.site import Site, find_site
 from hvlab.io.ssh import run_ssh
@@ -150,6 +152,7 @@ class Lab:
         self._checker: Command | None = None
         self._is_checking = False
         self._client_results: list[Mapping[str, Any]] = []
+        self._forwards = PortForwards()
         self._faults = HeldFaults()
         self._injected: list[Fault] = []
         """The handles of this object's faults that need no process."""
@@ -360,6 +363,7 @@ class Lab:
 
     def _stop(self) -> None:
         self._abandon()
+        self._forwards.end()
         self._site_pool.end()
         self._pool.end()
         if self._shared_command is None:
@@ -437,6 +441,37 @@ class Lab:
         if check and result.exit_code:
             raise CommandFailed(result)
         return result
+
+    async def wait_for_port(
+        self, vm: str, port: int | str, *, within_s: float = 300.0
+    ) -> tuple[str, int]:
+        """Wait until a Linux VM listens on all its ports. Return the host and port for a client.
+
+        Both stay the same after a migration and a failover. Raises `Failed` if the VM fails
+        meanwhile, and `NotSeen` after `within_s`.
+
+        ```python
+        host, port = await lab.wait_for_port("web01", 6379)
+        ```
+        """
+        first = await self.vm(vm)
+        endpoint = find_endpoint(first, port)
+
+        def is_ready(cluster: ClusterState) -> bool:
+            now = cluster.vms[first.name]
+            if now.state == "Failed":
+                raise Failed(f"VM {vm} has failed: {now.reason}", "vm-failed")
+            return now.state == "Online" and bool(now.ready)
+
+        try:
+            await self.expect(is_ready, within_s)
+        except NotSeen as error:
+            raise NotSeen(
+                f"{vm} does not listen on all of its ports ({', '.join(first.ports)}). Its program "
+                f"must listen on 0.0.0.0, and ports=[...] leaves out those that it does not use; "
+                f"{error}"
+            ) from None
+        return await in_thread(lambda: self._forwards.reach(self._find_site(), vm, endpoint))
 
     def endpoint(self, node: str) -> WinrmEndpoint:
         """Return a node's WinRM endpoint. It keeps its port and password when the node restarts."""
@@ -616,10 +651,11 @@ class Lab:
     ) -> Vm:
         """Create a VM and return it once it is online. Raises `Failed` if it fails to start.
 
-        By default it has 16 MiB and a synthetic guest that writes 1 MB/s. With `guest="linux"` it
-        has 256 MiB, and is online before Linux has booted; `ssh` waits for that. `more` holds
-        a VM's keys in a topology, options of `hvlab vm create`, or fields of `POST /vms`. With
-        `start=False` or `no_wait=True`, it does not wait.
+        By default it has 16 MiB and a synthetic guest that writes 1 MB/s. With `guest="linux"` or a
+        `container_image` it has 256 MiB, and is online before Linux has booted; `ssh` and
+        `wait_for_port` wait for that. `more` holds a VM's keys in a topology, options of
+        `hvlab vm create`, or fields of `POST /vms`. With `start=False` or `no_wait=True`, it does
+        not wait.
 
         ```python
         vm = await lab.create_vm("sql01", "64MiB", workload="hotspot:rate=50MB/s,set=16MiB")
@@ -627,6 +663,10 @@ class Lab:
         ```
         """
         new = translate(more)
+        if image := new.fields.get("container_image"):
+            guest = guest or "linux"
+            site = await in_thread(self._find_site)
+            new.fields["container_image"] = await in_thread(lambda: convert_image(image, site))
         if guest != "linux":
             memory, workload = memory or "16MiB", workload or "uniform:rate=1MB/s"
         elif not more.get("kernel") and more.get("boot") != "disk":

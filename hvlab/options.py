@@ -49,6 +49,10 @@ class VmOptions(TypedDict, total=False):
     append: str | None
     disk_image: str | os.PathLike[str] | None
     boot: str | None
+    container_image: str | os.PathLike[str] | None
+    env: Mapping[str, Any] | Sequence[Any] | None
+    command: str | Sequence[Any] | None
+    ports: Sequence[Any] | None
     memory_in_use: str | int | None
     dynamic_memory: bool | None
     memory_minimum: str | int | None
@@ -112,6 +116,7 @@ class VmOptions(TypedDict, total=False):
     disk: str | int | Sequence[str | int] | None
     dynamic_disks: bool | None
     parent: str | Sequence[str] | None
+    port: int | Sequence[int] | None
     no_ha: bool | None
     off: bool | None
     no_wait: bool | None

@@ -98,7 +98,7 @@ class Vm:
 
     guest: Literal["synthetic", "linux"] = "synthetic"
     ports: Mapping[str, str] = field(default_factory=dict, hash=False)
-    """Where clients reach a Linux guest's `ssh`, `http` and `redis` servers, as ADDRESS:PORT."""
+    """Where clients reach a Linux guest's `ssh`, `http`, `redis` and own ports, as ADDRESS:PORT."""
 
     disk_io: DiskIo | None = field(default=None, compare=False, repr=False)
     """Since it started on or moved to its node; None if it is off, has no disk or is not known."""

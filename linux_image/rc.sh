@@ -22,13 +22,20 @@ if [ -n "$hvlab_dvd" ]; then # from the kernel's command line
 fi
 
 ip link set lo up
-redis-server --save '' --protected-mode no --dir /tmp --logfile /tmp/redis.log &
-redis=$!
-httpd -h /www
-dropbear -R -s
+# The built-in servers give way to the VM's own ports. A container image has only ssh beside it.
+has_program=$hvlab_stop_signal
+is_free() { case ,$hvlab_ports, in *,$1,*) return 1 ;; esac; }
+if [ -z "$has_program" ] && is_free 6379; then
+    redis-server --save '' --protected-mode no --dir /tmp --logfile /tmp/redis.log &
+    redis=$!
+fi
+[ -z "$has_program" ] && is_free 80 && httpd -h /www
+is_free 22 && dropbear -R -s
 acpid -l /dev/null
 
-if [ -e /dev/vda ]; then
+if [ -n "$has_program" ]; then
+    setsid /etc/program </dev/null >/dev/null 2>&1 &
+elif [ -e /dev/vda ]; then
     # Format only a disk that is blank where any file system or partition table would begin.
     # A mark in its first sector lets the next boot finish the job if this one is cut short.
     # The mark has the magic number of a BSD disk label, for which mkfs spares that sector.
@@ -54,5 +61,5 @@ if [ -e /sys/class/net/eth0 ]; then
     ip link set eth0 up
     udhcpc -f -i eth0 -s /etc/dhcp-event -O 224 -T 1 -A 1 >/dev/null 2>&1 &
 fi
-touch /run/ready
+setsid /etc/await-ports </dev/null >/dev/null 2>&1 &
 echo "hvlab: ready"

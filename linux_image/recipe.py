@@ -17,13 +17,15 @@ distributions have no such keyring, or one that is too old.
 """
 
 KERNEL_PACKAGE = "linux-image-cloud-amd64"
-PACKAGES = ("busybox-static", "dropbear-bin", "e2fsprogs", "redis-tools")
+PACKAGES = ("busybox-static", "crun", "dropbear-bin", "e2fsprogs", "redis-tools")
 
 PROGRAMS = {
     "busybox": "busybox",
+    "crun": "crun",
     "dropbear": "dropbear",
     "mkfs.ext4": "mke2fs",
     "e2fsck": "e2fsck",
+    "resize2fs": "resize2fs",
     "redis-server": "redis-check-rdb",  # one program, which acts according to its name
     "redis-cli": "redis-cli",
     "redis-benchmark": "redis-benchmark",
@@ -36,6 +38,9 @@ EXTRA_LIBRARIES = ("libgcc_s.so.1",)
 MODULES = ("virtio_pci", "virtio-rng", "virtio_net", "virtio_blk", "button", "evdev")
 DVD_MODULES = ("virtio_scsi", "sr_mod", "isofs")
 """Loaded only if the VM has a DVD drive."""
+
+PROGRAM_MODULES = ("qemu_fw_cfg",)
+"""Loaded only if it runs a container image."""
 
 READY_LINE = "hvlab: ready"
 """What the guest prints on its console once all its servers listen."""
@@ -51,7 +56,9 @@ FOLDERS = ("data", "dev", "etc/dropbear", "mnt", "proc", "root/.ssh", "run", "sy
 TEXT_FILES = {
     "etc/passwd": "root:x:0:0:root:/root:/bin/sh\n",
     "etc/group": "root:x:0:\n",
+    "etc/hostname": "linux\n",
     "etc/hosts": "127.0.0.1 localhost\n",
+    "etc/resolv.conf": "",
     "etc/profile": "export PS1='\\h:\\w\\$ '\ncd\n",
     "etc/inittab": (
         "::sysinit:/etc/rc\n"
@@ -80,12 +87,33 @@ SCRIPTS = {
     "etc/shutdown": """#!/bin/sh
 rm -f /run/ready
 [ ! -p /run/integration ] || echo 1<>/run/integration
-[ ! -e /etc/stop-program ] || /etc/stop-program
+[ -z "$hvlab_stop_signal" ] || /etc/stop-program
 kill -TERM -1
 sleep 1
 for _ in 1 2 3 4; do grep -q ' /data ' /proc/mounts && ! umount /data && sleep 1; done 2>/dev/null
 kill -KILL -1
 umount -a -r -t ext4 2>/dev/null
+""",
+    # The program gets 40 of the 60 seconds for which the cluster waits for a shutdown.
+    "etc/stop-program": """#!/bin/sh
+: >/run/stopping
+tries=160
+while [ ! -e /run/status ] && [ $((tries -= 1)) -gt 0 ]; do
+    [ -n "$is_sent" ] || ! crun kill program "$hvlab_stop_signal" 2>/dev/null || is_sent=1
+    usleep 250000
+done
+[ -e /run/status ] || crun kill program 9
+""",
+    # A server that listens only on loopback, as many do while they initialise, does not count.
+    "etc/await-ports": """#!/bin/sh
+for port in ${hvlab_ports//,/ }; do
+    listener=$(printf ':%04X 0*:0000 0A' "$port")
+    until grep -hs "$listener" /proc/net/tcp /proc/net/tcp6 | grep -qvE '(7F|0{25}1000000):'; do
+        usleep 200000
+    done
+done
+: >/run/ready
+[ ! -p /run/integration ] || echo 1<>/run/integration
 """,
     # The lab's DHCP server sends the VM's name, and in option 224 the lab's ssh key.
     "etc/dhcp-event": """#!/bin/sh
@@ -93,13 +121,17 @@ umount -a -r -t ext4 2>/dev/null
 [ -z "$opt224" ] || echo "$opt224" | xxd -r -p >/root/.ssh/authorized_keys
 echo "${hostname:-linux}" >/proc/sys/kernel/hostname
 echo "${hostname:-linux}" >/www/index.html
+echo "${hostname:-linux}" >/etc/hostname
+echo "$ip ${hostname:-linux}" >>/etc/hosts
+[ -z "$dns" ] || echo "nameserver ${dns%% *}" >/etc/resolv.conf
 ip address add "$ip/${mask:-24}" dev "$interface"
 [ -z "$router" ] || ip route add default via "${router%% *}"
+: >/run/bound
 [ ! -p /run/integration ] || echo 1<>/run/integration
 """,
 }
 
-SCRIPT_FILES = {"etc/rc": "rc.sh", "etc/integration": "integration.sh"}
+SCRIPT_FILES = {"etc/rc": "rc.sh", "etc/integration": "integration.sh", "etc/program": "program.sh"}
 """The longer scripts, which are files beside this module."""
 
 LINKS = {"init": "bin/busybox", "bin/sh": "busybox", "sbin": "bin", "var/run": "../run"}

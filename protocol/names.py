@@ -7,6 +7,8 @@ import enum
 from dataclasses import dataclass, field
 from typing import NewType
 
+from protocol.container_image import Program
+from protocol.guest_ports import Forward, all_forwards
 from protocol.processors import Processor
 from protocol.records import NOT_STORED, SETTING, STATE, Inline, Mandatory, Positional
 from protocol.revisions import added_in
@@ -441,6 +443,8 @@ class VmSpec:
       0. A synthetic guest lays its data out when it boots, and keeps to those pages.
     - `nodes_without_children`: in an order to a node, which cannot read every place itself. If it
       is not empty, neither these nodes' drives nor any volume holds a child of the disks.
+    - `ports`: the TCP ports that a Linux guest has declared.
+    - `program`: what a Linux guest runs from its container image; None if it has none.
     """
 
     memory_bytes: int
@@ -472,6 +476,13 @@ class VmSpec:
         default=True, compare=False, metadata=NOT_STORED | added_in(5, advisory=True)
     )
     """In an order to a node: the VM's setting `time_sync_service`."""
+    ports: tuple[Forward, ...] = field(default=(), metadata=SETTING | added_in(5))
+    program: Program | None = field(default=None, metadata=SETTING | added_in(5))
+
+    @property
+    def forwards(self) -> dict[str, Forward]:
+        """A Linux guest's ports by name, with those of the built-in servers."""
+        return all_forwards(self.ports, has_program=self.program is not None)
 
     def folder_of(self, vm: VmName) -> VmName:
         """Return the name of the VM's folder. Volumes also record its epochs under this name."""

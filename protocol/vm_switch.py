@@ -11,11 +11,9 @@ from dataclasses import dataclass
 from ipaddress import IPv4Address
 
 from protocol.errors import BadFrame
+from protocol.guest_ports import BUILT_IN_FORWARDS, Forward
 from protocol.records import from_plain, to_plain
 from protocol.vm_settings.adapters import NO_VLAN, Vlan
-
-SERVICES = {"ssh": 22, "http": 80, "redis": 6379}
-"""The guest's ports that the loopback fabric forwards."""
 
 PAYLOAD_BYTES_MAX = 0xFFFF
 _HEADER = struct.Struct(">BH")
@@ -55,6 +53,7 @@ class Attach:
     until_s: float
     is_boot: bool
     plug: Plug = PLAIN_PLUG
+    forwards: tuple[Forward, ...] = BUILT_IN_FORWARDS
 
 
 @dataclass(frozen=True, slots=True)
@@ -153,18 +152,7 @@ def mac_address(address: str) -> bytes:
     return b"\x52\x56" + guest_address(address).packed
 
 
-def client_port(port: int) -> int:
-    """Return the port on which clients reach a VM's `port` on the loopback fabric.
-
-    Ports below 1024 are remapped because binding them needs privileges.
-    """
-    return port if port >= 1024 else 8000 + port
-
-
-def service_endpoints(address: str) -> dict[str, str]:
-    """Return the ADDRESS:PORT of each of `SERVICES` for the Linux VM at `address`."""
-    is_forwarded = IPv4Address(address).is_loopback
-    return {
-        name: f"{address}:{client_port(port) if is_forwarded else port}"
-        for name, port in SERVICES.items()
-    }
+def host_label(name: str) -> str:
+    """Return a VM's name as a valid host name, which DHCP clients insist on."""
+    label = "".join(c if c.isascii() and c.isalnum() else "-" for c in name)
+    return label[:63].strip("-") or "linux"

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 import rich.console
 
-from cli.errors import Interrupted, NoLinuxImage, UsageError
+from cli.errors import BadContainerImage, Interrupted, NoLinuxImage, UsageError
 from cli.io.client import Client
 from cli.session import CommonOptions, Renderables, UpdateView
 from protocol.io import export_folder
@@ -138,11 +138,27 @@ class LiveSession:
         from linux_image.io.cache import require_image  # deferred: rarely needed
         from linux_image.recipe import ImageError
 
-        if self.options.api is None and (self.options.lab or not os.environ.get("HVLAB_API")):
+        if self._has_own_lab:
             try:
                 require_image()  # not in a thread, so that Ctrl-C ends it
             except ImageError as error:
                 raise NoLinuxImage(error.message) from None
+
+    def convert_container_image(self, path: Path) -> str:
+        from hvlab.errors import Refused  # deferred: rarely needed
+        from hvlab.io.container_images import convert_image
+        from hvlab.io.site import Site, find_console
+
+        container = None if self._has_own_lab else find_console(self.api.url)
+        try:
+            return convert_image(str(path), Site(container=container or ""))
+        except Refused as error:
+            raise BadContainerImage(str(error)) from None
+
+    @property
+    def _has_own_lab(self) -> bool:
+        is_named = bool(self.options.lab)
+        return self.options.api is None and (is_named or not os.environ.get("HVLAB_API"))
 
     async def ask(self, question: str) -> str | None:
         answer = ""

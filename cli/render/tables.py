@@ -1,5 +1,6 @@
 """Table helpers, and the output for cluster status, VMs, migration records and events."""
 
+import shlex
 from collections.abc import Container, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
@@ -264,7 +265,10 @@ def vm(row: "Vm", more_addresses: Sequence[list[str]] = ()) -> rich.table.Table:
         ),
         *_changed_settings(row),
         *([["address", text(row["address"])]] if row.get("address") else []),
-        *([name, endpoint] for name, endpoint in row.get("ports", {}).items()),
+        *(
+            [f"port {name}" if name.isdecimal() else name, endpoint]
+            for name, endpoint in row.get("ports", {}).items()
+        ),
         *more_addresses,
         *([["clients", "proxied"]] if row.get("proxied") else []),
         *_integration(row),
@@ -283,6 +287,8 @@ def _boot(row: "Vm") -> list[list[str]]:
         "initrd": row.get("initrd"),
         "append": row.get("append"),
         "disk image": row.get("disk_image"),
+        "container image": row.get("container_image"),
+        "command": shlex.join(row.get("command") or ()),
     }
     return [[label, escape_controls(value)] for label, value in fields.items() if value]
 

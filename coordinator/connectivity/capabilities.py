@@ -10,7 +10,7 @@ from enum import Enum, auto
 
 from protocol.messages import Arbitrate, Hello, RemoveFiles, RetireWitness, VmStopped
 from protocol.messages.disk_jobs import VhdStep
-from protocol.names import Workload
+from protocol.names import VmSpec, Workload
 from protocol.revisions import revision_of
 
 
@@ -24,6 +24,7 @@ class Capability(Enum):
     CLOUD_WITNESS = auto()
     COMBINED_WORKLOADS = auto()
     COMPACT_DISKS = auto()
+    CONTAINER_IMAGES = auto()
     DISK_CHECKS = auto()
     DISK_IMAGE_JOBS = auto()
     DISK_JOBS = auto()
@@ -77,6 +78,7 @@ IS_ANNOUNCED: dict[Capability, Callable[[Hello], bool]] = {
     Capability.CLOUD_WITNESS: _since_0_2_0,
     Capability.COMBINED_WORKLOADS: _understands(Workload, "others"),
     Capability.COMPACT_DISKS: _since_0_3_0,
+    Capability.CONTAINER_IMAGES: _understands(VmSpec, "program"),
     Capability.DISK_CHECKS: _since_0_4_0,
     Capability.DISK_IMAGE_JOBS: _understands(VhdStep, "is_disk_image"),
     Capability.DISK_JOBS: lambda hello: hello.runs_disk_jobs,

@@ -39,6 +39,8 @@ def _needed_capabilities(spec: VmSpec) -> Iterator[Capability]:
         yield Capability.WRITE_TRACES
     if spec.workload.others:
         yield Capability.COMBINED_WORKLOADS
+    if spec.program or spec.ports:
+        yield Capability.CONTAINER_IMAGES
 
 
 def may_use_released_agent(state: CoreState, spec: VmSpec) -> bool:
@@ -55,6 +57,8 @@ def check_agent(state: CoreState, node: NodeName, vm: VmName, spec: VmSpec) -> D
         return None
     if spec.workload.others:
         detail = "which combines workloads: upgrade the node"
+    elif spec.program or spec.ports:
+        detail = "which has a container image or ports: upgrade the node"
     elif has_growing_disks(spec):
         detail = "which has a dynamic or differencing disk: upgrade the node, or use fixed disks"
     elif spec.workload.trace:

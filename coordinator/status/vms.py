@@ -21,12 +21,12 @@ from coordinator.vms.groups import configuration_state, vm_state
 from protocol.api.fields import typed_settings
 from protocol.api.settings import VmSettings
 from protocol.api.vms import StoredVm, Vm, VmDisk, VmDrive
+from protocol.guest_ports import endpoints
 from protocol.messages.power import NO_CONTACT, GuestHeartbeat, GuestReport
 from protocol.names import Hold, ResourceState
 from protocol.vm_files import local_node
 from protocol.vm_settings.drives import HardDrive
 from protocol.vm_settings.table import GENERATED_SPEC_SETTINGS, spec_values
-from protocol.vm_switch import service_endpoints
 from protocol.workload import format_workload
 
 
@@ -106,6 +106,7 @@ def stored_fields(state: CoreState, row: VmRow) -> StoredVm:
     tree = row.checkpoints.tree
     parent = tree.find(tree.current)
     job = row.checkpoints.job
+    program = row.spec.program
     processor = row.spec.processor if row.live else None
     return {
         "name": row.name,
@@ -123,6 +124,8 @@ def stored_fields(state: CoreState, row: VmRow) -> StoredVm:
         "initrd": None if guest is None else guest.initrd or None,
         "append": None if guest is None else guest.append or None,
         "disk_image": None if guest is None else guest.disk_image or None,
+        "container_image": None if program is None else program.image,
+        "command": None if program is None else list(program.arguments),
         "boot": None if guest is None else guest.boot or None,
         "clustered": row.clustered,
         "highly_available": row.clustered and not requirements.is_local(state, row.spec),
@@ -135,7 +138,9 @@ def stored_fields(state: CoreState, row: VmRow) -> StoredVm:
         "address": row.spec.address,
         "adapters": adapters_data(row.spec),
         "proxied": bool(row.spec.address) and IPv4Address(row.spec.address).is_loopback,
-        "ports": service_endpoints(row.spec.address) if guest and row.spec.address else {},
+        "ports": endpoints(row.spec.address, row.spec.forwards)
+        if guest and row.spec.address
+        else {},
         "shared_storage": bool(row.spec.home) and local_node(row.spec) is None,
         "fill": row.spec.fill.value,
         "seed": row.spec.seed,

@@ -11,7 +11,7 @@ from coordinator.store.dropped_members import DroppedMembers
 from coordinator.store.move_rows import StorageMove
 from coordinator.store.prediction_row import Prediction
 from coordinator.store.rule_rows import Reservation, Waiting
-from coordinator.store.serialization import Data, StoredSpec, with_other_workloads
+from coordinator.store.serialization import Data, StoredSpec, has_fields_stored_once, with_fields_of
 from coordinator.store.transfer_rows import Transfer
 from coordinator.store.vhd_rows import DetachedVhdRow, Mount
 from protocol.checkpoints.tree import Tree
@@ -45,7 +45,6 @@ from protocol.records import (
     Record,
     SortedPairs,
     form_of,
-    to_plain,
 )
 from protocol.vm_settings.host import HOST_SETTINGS
 from protocol.vm_settings.setting import Value
@@ -488,17 +487,16 @@ class VmRow(Record):
         return self.on or self.configuration is ResourceState.FAILED
 
     def data(self) -> dict[str, Any]:
-        """Store a workload's further parts only once: releases refuse them in a checkpoint."""
         data: dict[str, Any] = form_of(VmRow).write(self)
-        if self.spec.workload.others and "checkpoints" in data:
-            data["checkpoints"] = with_other_workloads(data["checkpoints"], [])
+        if has_fields_stored_once(self.spec) and "checkpoints" in data:
+            data["checkpoints"] = with_fields_of(None, data["checkpoints"])
         return data
 
     @classmethod
     def read(cls, data: Mapping[str, Any]) -> Self:
         row: Self = form_of(cls).read(data)
-        if row.spec.workload.others and "checkpoints" in data:
-            whole = with_other_workloads(data["checkpoints"], to_plain(row.spec.workload.others))
+        if has_fields_stored_once(row.spec) and "checkpoints" in data:
+            whole = with_fields_of(row.spec, data["checkpoints"])
             row = form_of(cls).read({**data, "checkpoints": whole})
         return row
 

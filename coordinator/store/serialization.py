@@ -19,7 +19,7 @@ from protocol.names import (
     WorkloadPart,
 )
 from protocol.processors import Processor
-from protocol.records import Form, form_of, named_data, read_named
+from protocol.records import Form, form_of, named_data, read_named, to_plain
 from protocol.workload import trace_fields
 
 Data = Mapping[str, Any]
@@ -101,15 +101,24 @@ def read_spec(data: Data) -> VmSpec:
 StoredSpec = Annotated[VmSpec, Form(spec_data, read_spec)]
 
 
-def with_other_workloads(data: Any, others: list[Any]) -> Any:
-    """Return the plain data of a VM's checkpoints with these further parts in each workload."""
+def has_fields_stored_once(spec: VmSpec) -> bool:
+    """These never change, and released coordinators refuse them in a checkpoint's specification."""
+    return bool(spec.workload.others or spec.ports or spec.program)
+
+
+def with_fields_of(spec: VmSpec | None, data: Any) -> Any:
+    """Return the plain data of a VM's checkpoints with those fields of `spec`, or without them."""
     if isinstance(data, list | tuple):
-        return [with_other_workloads(item, others) for item in data]
+        return [with_fields_of(spec, item) for item in data]
     if not isinstance(data, dict):
         return data
-    changed = {key: with_other_workloads(value, others) for key, value in data.items()}
-    if "workload" in changed:
+    changed = {key: with_fields_of(spec, value) for key, value in data.items()}
+    if "workload" in changed and spec is None:
         changed["workload"].pop("others", None)
-        if others:
-            changed["workload"]["others"] = others
+        changed.pop("ports", None)
+        changed.pop("program", None)
+    elif "workload" in changed and spec is not None:
+        changed["workload"]["others"] = to_plain(spec.workload.others)
+        changed["ports"] = to_plain(spec.ports)
+        changed["program"] = to_plain(spec.program)
     return changed

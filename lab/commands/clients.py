@@ -175,7 +175,7 @@ def _open_clients(protocol: Protocol, access: VmAccess, count: int) -> "Sequence
     from lab.net.clients.clients import open_tcp_clients
     from lab.net.clients.datagrams import open_udp_clients
     from lab.net.clients.dialects import LINES, WEB
-    from protocol.vm_switch import client_port
+    from protocol.guest_ports import client_port
 
     dialect = WEB if protocol is Protocol.HTTP else LINES
     port = client_port(dialect.port) if access.is_proxied else dialect.port

@@ -8,14 +8,16 @@ from typing import Annotated
 
 import typer
 
-from cli.errors import Interrupted, NoLinuxImage
+from cli.errors import BadContainerImage, Interrupted, NoLinuxImage
 from cli.session import Json, examples
 from lab.commands.labs import print_json
 from lab.process.interrupts import interrupt_on_termination
 from linux_image.io.cache import INTERRUPTED, LinuxImage, build_image, image_folder, read_image
 from linux_image.recipe import PACKAGES, ImageError
 
-group = typer.Typer(no_args_is_help=True, help="Build the image of the built-in Linux guest.")
+group = typer.Typer(
+    no_args_is_help=True, help="Build the built-in Linux guest, and convert container images."
+)
 Folder = Annotated[
     Path | None,
     typer.Option(
@@ -98,6 +100,35 @@ def show(folder: Folder = None, as_json: Json = False) -> None:
     if image is None:
         raise NoLinuxImage(f"there is no Linux guest image in {place}: run hvlab image build")
     _describe(image, as_json)
+
+
+@group.command(epilog=examples("hvlab image convert app.tar"))
+def convert(
+    file: Annotated[
+        str,
+        typer.Argument(metavar="FILE", help="A file from docker save or podman save; - for stdin."),
+    ],
+    as_json: Json = False,
+) -> None:
+    """Convert a container image to a disk, and print its folder.
+
+    The first VM with that image does this by itself. The folder is in $HVLAB_CONTAINER_IMAGES, or
+    else in your cache. It may be deleted once the VMs have been created.
+    """
+    from linux_image.containers.io.convert import convert as convert_image
+    from linux_image.containers.tree import BadImage
+
+    try:
+        with interrupt_on_termination():
+            folder = convert_image(file)
+    except KeyboardInterrupt:
+        raise Interrupted("the conversion was interrupted: run the command again") from None
+    except BadImage as error:
+        raise BadContainerImage(error.message) from None
+    if as_json:
+        print_json({"folder": str(folder)})
+    else:
+        typer.echo(folder)
 
 
 def _resolve(folder: Path | None) -> Path:

@@ -3,18 +3,20 @@
 `python -m lab.commands.observers LAB` speaks the protocol of `hvlab batch --json`. The line `check`
 or `clients VM COUNT` is answered once the work has begun. The next line stops it, and is answered
 with the result. `check memory` has the cluster compare the memory of migrations, and with the
-further word `restore` only until then.
+further word `restore` only until then. `consoles ADDRESS...` is answered at once.
 """
 
 import asyncio
 import contextlib
 import json
 import math
+import os
 import shlex
 import sys
 import threading
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from dataclasses import replace
+from pathlib import Path
 from typing import Any
 
 from cli.errors import CliError
@@ -30,6 +32,8 @@ from lab.commands.labs import reach_lab
 from lab.commands.replies import print_failure, print_reply
 from lab.errors import LabError
 from lab.home import LabRecord
+from lab.net.clients.serial_console import recent_lines
+from lab.net.vmswitch.config import FOLDER_VARIABLE
 from lab.polling import Poll
 from lab.process.clock import STEADY_OFFSET_S, to_timestamp
 from lab.recording.live import LiveRecorder
@@ -75,6 +79,9 @@ async def _observe(lab: LabRecord, words: Sequence[str], lines: list[Line]) -> D
     """Carry out one request. `lines` keeps the record of the latest check."""
     if words[0] == "disruptions":
         return _account(lines, words[1])
+    if words[0] == "consoles":
+        folder = Path(os.environ.get(FOLDER_VARIABLE) or lab.state_dir)
+        return {address: await recent_lines(folder, address) for address in words[1:]}
     url = ",".join(coordinator.api for coordinator in lab.coordinators)
     begun = asyncio.Event()
     if words[0] == "clients":

@@ -13,7 +13,7 @@ from hvlab._paths import child_environment
 from lab.errors import LabError
 from lab.home import LabRecord
 from lab.net.clients.access import find_access
-from protocol.vm_switch import client_port
+from protocol.guest_ports import client_port
 
 
 async def run_client(

@@ -11,7 +11,7 @@ import os
 import resource
 import signal
 import socket
-import struct
+from collections.abc import Iterable
 from functools import partial
 from http import HTTPStatus
 from pathlib import Path
@@ -22,15 +22,13 @@ from cli.io.client import Client
 from cli.io.compose_addresses import announced, port_variable
 from lab.containers.console_socket import BACKLOG, new_socket
 from lab.containers.shared_folder import FOLDER
+from lab.net.clients.forwarding import Streams, forward
 from lab.polling import Poll
+from protocol.guest_ports import SERVICES, by_guest_port, client_port
 from protocol.io import short_log
-from protocol.vm_switch import SERVICES, client_port
 
 PORTS = sorted({*SERVICE_GUEST_PORTS, *SERVICES.values()})
 LOOKUP_INTERVAL_S = 1.0
-CHUNK_BYTES = 64 * 1024
-RESET = struct.pack("ii", 1, 0)
-"""With this SO_LINGER, closing a socket resets its connection."""
 
 
 class VmProxy:
@@ -40,33 +38,20 @@ class VmProxy:
         self._folder = folder
         self._address = ""
         self._logged_problem = ""
+        self.client_ports: dict[int, int] = {}
+        """By the port of a Linux guest; empty for a synthetic one."""
 
     async def look_up(self) -> None:
         """Read the VM's address. Without a coordinator the last one stays, as the VM runs on."""
         try:
-            self._address = (await self._api.vm(self._vm))["address"]
+            row = await self._api.vm(self._vm)
+            self._address = row["address"]
+            self.client_ports = by_guest_port(row["ports"])
         except CliError as error:
             if isinstance(error, RequestRefused) and error.status == HTTPStatus.NOT_FOUND:
                 self._address = ""
 
-    async def forward(
-        self, port: int, from_client: asyncio.StreamReader, client: asyncio.StreamWriter
-    ) -> None:
-        """Serve one client. Any failure resets it, so that it cannot pass for a complete reply."""
-        try:
-            from_vm, vm = await self._connect(port)
-            with contextlib.closing(vm):
-                async with asyncio.TaskGroup() as copies:
-                    copies.create_task(_copy(from_client, vm))
-                    copies.create_task(_copy(from_vm, client))
-        except* OSError:
-            with contextlib.suppress(OSError):  # already closed
-                sock = client.get_extra_info("socket")
-                sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, RESET)
-        finally:
-            client.close()
-
-    async def _connect(self, port: int) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+    async def connect(self, port: int) -> Streams:
         if not self._address:
             await self.look_up()
         try:
@@ -85,32 +70,33 @@ class VmProxy:
         address = self._address
         if not address:
             raise OSError("no Linux guest or VM with the workload service has this name")
+        if self.client_ports and port not in self.client_ports:
+            raise OSError("the VM has not declared it")
         with contextlib.ExitStack() as opened:
             sock = opened.enter_context(new_socket(self._folder))
-            sock.connect((address, client_port(port)))
+            sock.connect((address, self.client_ports.get(port, client_port(port))))
             opened.pop_all()
         return sock
-
-
-async def _copy(source: asyncio.StreamReader, sink: asyncio.StreamWriter) -> None:
-    while data := await source.read(CHUNK_BYTES):
-        sink.write(data)
-        await sink.drain()
-    with contextlib.suppress(OSError):  # the peer has closed, but its data must still be copied
-        sink.write_eof()
 
 
 async def _serve(vm: str) -> None:
     proxy = VmProxy(vm, Client(os.environ["HVLAB_API"], timeout_s=0), FOLDER)
     async with contextlib.AsyncExitStack() as stack:
-        for port in PORTS:
-            forward = partial(proxy.forward, port)
-            # Docker chooses this container's addresses, and publishes it on loopback only.
-            server = await asyncio.start_server(forward, "0.0.0.0", port, backlog=BACKLOG)
-            await stack.enter_async_context(server)
+        served: set[int] = set()
+
+        async def listen(ports: Iterable[int]) -> None:
+            for port in set(ports) - served:
+                serve = partial(forward, partial(proxy.connect, port))
+                # Docker chooses this container's addresses, and publishes it on loopback only.
+                server = await asyncio.start_server(serve, "0.0.0.0", port, backlog=BACKLOG)
+                await stack.enter_async_context(server)
+                served.add(port)
+
+        await listen(PORTS)
         stack.enter_context(announced(FOLDER, vm, os.environ.get(port_variable(vm), "")))
         async for _ in Poll(math.inf, LOOKUP_INTERVAL_S):
             await proxy.look_up()
+            await listen(proxy.client_ports)
 
 
 def main() -> None:

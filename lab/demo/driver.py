@@ -22,7 +22,7 @@ from lab.net.clients.dialects import LINES
 from lab.net.clients.ssh import BOOT_TIMEOUT_S
 from protocol.api.attempts import Attempt
 from protocol.api.vms import Vm
-from protocol.vm_switch import client_port
+from protocol.guest_ports import client_port
 
 PollCallback = Callable[[Sequence[Attempt]], Awaitable[None]]
 

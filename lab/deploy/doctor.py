@@ -46,6 +46,7 @@ PROGRAMS = (
         "VMs cannot run Linux, and hvlab bench cannot compare with QEMU",
     ),
     ("ssh", "openssh-client", "hvlab vm ssh does not work"),
+    ("debugfs", "e2fsprogs", "VMs cannot run container images"),
     ("gcc", "gcc", "hvlab bench cannot build QEMU's guests"),
     ("cpio", "cpio", "hvlab bench cannot build QEMU's Linux guest"),
     ("iperf3", "iperf3", "hvlab bench has no network baseline"),

@@ -3,12 +3,13 @@
 Every function does only what is missing, so that it can finish what an interruption has left.
 """
 
+import asyncio
 from collections import Counter
 from collections.abc import Callable
 from functools import partial
 from typing import Any, Protocol
 
-from cli.errors import Inconclusive
+from cli.errors import BadContainerImage, Inconclusive
 from cli.io.client import Client
 from cli.paths import path
 from coordinator.store.group_rows import CONFIGURATION, MACHINE, default_name
@@ -24,6 +25,7 @@ from lab.topology.memory import (
 from lab.topology.roles import ROLE_KEYS
 from lab.topology.topology import Topology, Vm
 from protocol.api.vms import Vm as VmData
+from protocol.errors import Refused
 from protocol.names import VmName
 from protocol.naming import file_key
 from protocol.units import exact_size
@@ -75,6 +77,10 @@ async def create_vms(
     vms = {
         name: vm for name, vm in topology.vms.items() if name in rows or f"vm {name}" not in journal
     }
+    for name, vm in vms.items():
+        if vm.container_image and name not in rows:
+            folder = await asyncio.to_thread(_convert_image, name, vm.container_image, note)
+            vms[name] = vm.model_copy(update={"container_image": folder})
     crowded = {
         name: vms[name]
         for node in crowded_nodes
@@ -110,6 +116,15 @@ async def create_vms(
             await with_retry(partial(api.patch, path("vms", name), {"memory_demand": demand}))
 
 
+def _convert_image(vm: str, image: str, note: Callable[[str], None]) -> str:
+    from linux_image.containers.io.convert import convert  # deferred: few labs need it
+
+    try:
+        return str(convert(image, note))
+    except Refused as error:
+        raise BadContainerImage(f"VM {vm}: {error.message}") from None
+
+
 def _without_demands(topology: Topology) -> tuple[Topology, dict[str, int]]:
     """Split off the guests' demands, which could take the memory that other VMs need to start."""
     demands = {
@@ -143,7 +158,7 @@ async def _create(api: Client, name: str, vm: Vm, row: VmData | None) -> VmData:
         row = await api.post("/vms", {**body, "start": vm.start and not _starts_later(vm)})
     if row["wish"] == "on":  # a VM is started only once it is complete
         return row
-    added = len(row["disks"]) - len(vm.parents) - bool(vm.disk or vm.disk_image)
+    added = len(row["disks"]) - len(vm.parents) - bool(vm.first_disk_key)
     for disk in vm.disks[added:]:
         body = disk.model_dump(exclude_none=True, exclude={"local"})
         await api.post(path("vms", name, "disks"), body)

@@ -23,7 +23,7 @@ from lab.net.clients.dialects import LINES
 from lab.net.clients.response_times import ResponseTimes
 from lab.polling import until
 from lab.process.namespaces import run_in_namespace
-from protocol.vm_switch import client_port
+from protocol.guest_ports import client_port
 
 VMS_MAX = 1000
 

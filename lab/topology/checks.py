@@ -294,7 +294,12 @@ def _check_guest(topology: "Topology", name: str) -> Iterator[Problem]:
     given = vm.model_dump(exclude_defaults=True)
     kernel_keys = ("kernel", "initrd", "append")
     if vm.guest == "synthetic":
-        unused, reason = [*kernel_keys, "disk_image", "boot"], "is not Linux: add guest: linux"
+        unused = [*kernel_keys, "disk_image", "boot", "container_image", "ports"]
+        reason = "is not Linux: add guest: linux"
+    elif vm.container_image:
+        unused = ["workload", "fill", "memory_in_use"]
+        unused += ["kernel", "initrd", "disk_image", "boot", "parents"]
+        reason = "runs a container image: remove the key"
     elif vm.boot == "disk":
         unused, reason = (
             ["workload", "fill", "memory_in_use", *kernel_keys],
@@ -304,6 +309,9 @@ def _check_guest(topology: "Topology", name: str) -> Iterator[Problem]:
         unused, reason = ["workload", "fill", "memory_in_use"], "runs Linux: remove the key"
     for key in (key for key in unused if key in given):
         yield (*place, key), f"{key} does not apply to VM {name!r}, which {reason}"
+    for key in ("env", "command"):
+        if key in given and not vm.container_image:
+            yield (*place, key), f"{key} of VM {name!r} is for an image: add container_image"
     if given.get("generation") == 2 and not topology.supports(Feature.GENERATION_2):
         since = Feature.GENERATION_2.since.value
         yield (*place, "generation"), f"VM {name!r} is of generation 2: add personality: {since}"
@@ -315,9 +323,9 @@ def _check_guest(topology: "Topology", name: str) -> Iterator[Problem]:
     for parent in (parent for parent in vm.parents if parent not in topology.vhds):
         yield (*place, "parents"), f"the parent {parent!r} of VM {name!r} is not in vhds: add it"
     luns = topology.san.luns if topology.san else ()
-    if (vm.disk or vm.disk_image) and not vm.local and not any(lun.use == "volume" for lun in luns):
+    if vm.first_disk_key and not vm.local and not any(lun.use == "volume" for lun in luns):
         yield (
-            (*place, "disk" if vm.disk else "disk_image"),
+            (*place, vm.first_disk_key),
             f"the disk of VM {name!r} needs a shared volume: add a san with a LUN of use: volume, "
             "or set local: true",
         )

@@ -15,6 +15,7 @@ from pydantic import BeforeValidator, Field, WithJsonSchema, model_validator
 
 from coordinator.io.api.setting_fields import topology_field, with_settings
 from coordinator.vms.checkpoints.io.schemas import CheckpointName
+from coordinator.vms.io.creation_schemas import CommandLine, Environment, Ports
 from hvlab._paths import ROOT
 from lab.errors import TopologyError
 from lab.topology.checks import check
@@ -66,7 +67,7 @@ from protocol.vm_settings.table import GENERATED_SETTINGS
 from protocol.windows.personalities import Feature, Personality
 from protocol.workload import format_workload, parse_workload, resolve_trace
 
-VM_FILE_KEYS = ("kernel", "initrd", "disk_image", "iso")
+VM_FILE_KEYS = ("kernel", "initrd", "disk_image", "container_image", "iso")
 _WORKLOAD_SCHEMA = {"type": "string", "examples": ["idle", "hotspot:rate=50MB/s,set=64MiB"]}
 
 
@@ -148,6 +149,11 @@ class Adapter(Part):
     """A network adapter of a VM."""
 
 
+def _is_none(value: object) -> bool:
+    """Keeps a newer key out of the dumped topology, of which an experiment's journal has a hash."""
+    return value is None
+
+
 @with_settings(GENERATED_SETTINGS, topology_field)
 class Vm(Clustered):
     """A VM that is created once the cluster has formed."""
@@ -205,11 +211,39 @@ class Vm(Clustered):
     boot: Literal["kernel", "disk"] = Field(
         default="kernel", description="Boot a Linux guest from a kernel, or from its disk."
     )
+    container_image: str | None = Field(
+        default=None,
+        description="A file from docker save or podman save, which a Linux guest runs.",
+        exclude_if=_is_none,
+    )
+    env: Environment | None = Field(
+        default=None, description="Additions to the image's environment.", exclude_if=_is_none
+    )
+    command: CommandLine | None = Field(
+        default=None, description="Replaces the image's command.", exclude_if=_is_none
+    )
+    ports: Ports | None = Field(
+        default=None,
+        description="A Linux guest's TCP ports. Default: those that its image exposes.",
+        exclude_if=_is_none,
+    )
     checkpoints: tuple[CheckpointName, ...] = Field(
         default=(),
         max_length=CHECKPOINTS_MAX,
         description="Names of checkpoints to take, one after the other, once it runs.",
     )
+
+    @model_validator(mode="before")
+    @classmethod
+    def _run_image_in_linux(cls, given: Any) -> Any:
+        has_image = isinstance(given, dict) and given.get("container_image")
+        return {"guest": "linux", **given} if has_image else given
+
+    @property
+    def first_disk_key(self) -> str | None:
+        """The key that gives it a disk at its creation."""
+        keys = ("disk", "disk_image", "container_image")
+        return next((key for key in keys if getattr(self, key)), None)
 
     @property
     def parsed_workload(self) -> names.Workload:
@@ -485,9 +519,6 @@ def load_stored_topology(path: Path, *, personality: str | None = None) -> Topol
         threshold = Personality(changed.personality).heartbeat_threshold
     timing = changed.timing.model_copy(update={"threshold": threshold})
     return changed.model_copy(update={"timing": timing})
-
-
-VM_FILE_KEYS = ("kernel", "initrd", "disk_image", "iso")
 
 
 def _resolve_files(vm: Vm, topology_path: Path) -> Vm:

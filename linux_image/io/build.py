@@ -39,7 +39,11 @@ def make_initrd(tree: Path) -> bytes:
         archive.add_link(name, target)
     _add_programs(archive, tree)
     modules: dict[str, bytes] = {}
-    for folder, names in (("modules", recipe.MODULES), ("modules/dvd", recipe.DVD_MODULES)):
+    for folder, names in (
+        ("modules", recipe.MODULES),
+        ("modules/dvd", recipe.DVD_MODULES),
+        ("modules/program", recipe.PROGRAM_MODULES),
+    ):
         before = len(modules)
         _collect_modules(tree, names, modules)
         for number, (name, content) in list(enumerate(modules.items()))[before:]:

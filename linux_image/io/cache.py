@@ -46,7 +46,7 @@ class LinuxImage:
         return self.folder / INITRD
 
 
-def _print_note(text: str) -> None:
+def print_note(text: str) -> None:
     print(f"hvlab: {text}", file=sys.stderr, flush=True)
 
 
@@ -59,6 +59,7 @@ def image_folder(environ: Mapping[str, str] = os.environ) -> Path:
         *(
             recipe.MODULES,
             recipe.DVD_MODULES,
+            recipe.PROGRAM_MODULES,
             recipe.BOOT_OPTIONS,
             recipe.FOLDERS,
             recipe.TEXT_FILES,
@@ -77,7 +78,7 @@ def find_image(environ: Mapping[str, str] = os.environ) -> LinuxImage | None:
     return read_image(image_folder(environ))
 
 
-def require_image(environ: Mapping[str, str] = os.environ, note: Note = _print_note) -> LinuxImage:
+def require_image(environ: Mapping[str, str] = os.environ, note: Note = print_note) -> LinuxImage:
     """Return the image, after building it if there is none. Raises ImageError."""
     return find_image(environ) or build_image(image_folder(environ), note)
 
@@ -107,7 +108,7 @@ def _damaged(folder: Path, reason: str) -> ImageError:
     )
 
 
-def build_image(folder: Path, note: Note = _print_note, *, force: bool = False) -> LinuxImage:
+def build_image(folder: Path, note: Note = print_note, *, force: bool = False) -> LinuxImage:
     """Build the image in `folder`, unless it is there already and `force` is false."""
     try:
         folder.mkdir(parents=True, exist_ok=True)

@@ -111,6 +111,8 @@ class StoredVm(VmSettings):
     initrd: str | None
     append: Annotated[str | None, "additional kernel arguments"]
     disk_image: Annotated[str | None, "the file from which its first disk was made"]
+    container_image: Annotated[str | None, "the name of the container image that it runs"]
+    command: Annotated[list[str] | None, "that image's entry point, with its arguments"]
     boot: Annotated[str | None, "kernel or disk; null for a synthetic guest"]
     drives: Annotated[list[VmDrive], "its hard drives, then its DVD drives"]
     boot_devices: Annotated[list[str], "the boot order, also if it is the default"]
@@ -131,7 +133,8 @@ class StoredVm(VmSettings):
     adapters: list[NetworkAdapter]
     proxied: Annotated[bool, "clients' TCP connections terminate at the lab's relay"]
     ports: Annotated[
-        dict[str, str], "ADDRESS:PORT of a Linux guest's ssh, http and redis; otherwise empty"
+        dict[str, str],
+        "ADDRESS:PORT of a Linux guest's ssh, http and redis, and of each declared port by number",
     ]
     shared_storage: Annotated[bool, "the VM's files are available to other nodes"]
     fill: str

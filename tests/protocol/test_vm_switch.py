@@ -13,7 +13,6 @@ from protocol.vm_switch import (
     Watch,
     encode,
     guest_address,
-    service_endpoints,
 )
 
 
@@ -35,7 +34,5 @@ def test_invalid_message_is_a_bad_frame(data):
 
 
 def test_ports_are_forwarded_only_on_loopback():
-    assert service_endpoints("127.9.101.254")["ssh"] == "127.9.101.254:8022"
-    assert service_endpoints("10.0.1.254")["ssh"] == "10.0.1.254:22"
     assert str(guest_address("127.9.101.254")) == "10.127.101.254"
     assert str(guest_address("10.0.1.254")) == "10.0.1.254"

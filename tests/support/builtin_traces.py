@@ -16,8 +16,8 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from lab.bench.linux.clients import KEYS, VALUE_BYTES, fill, wait_for_redis
+from protocol.guest_ports import SERVICES
 from protocol.traces.io.files import BUILTIN_FOLDER
-from protocol.vm_switch import SERVICES
 from tests.live.cli import Cli
 
 TOPOLOGY = """

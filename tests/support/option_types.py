@@ -23,12 +23,13 @@ TYPES = {
     "object": "Mapping[str, Any]",
 }
 WITH_UNITS = ("delta", "rate", "downtime")
-FILES = ("kernel", "initrd", "disk_image")
+FILES = ("kernel", "initrd", "disk_image", "container_image")
 OTHER_VM_NAMES = """\
     # The names of topologies and of `hvlab vm create`
     disk: str | int | Sequence[str | int] | None
     dynamic_disks: bool | None
     parent: str | Sequence[str] | None
+    port: int | Sequence[int] | None
     no_ha: bool | None
     off: bool | None
     no_wait: bool | None

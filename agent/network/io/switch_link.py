@@ -19,6 +19,7 @@ from typing import Any, Protocol
 from agent.network.io.adapter import LIFETIME_MAX_S, RENEW_INTERVAL_S
 from agent.network.io.proxy_adapter import TunnelConfig
 from protocol.errors import ProtocolError
+from protocol.guest_ports import BUILT_IN_FORWARDS, Forward
 from protocol.io.clock import boottime
 from protocol.io.unix_path import short_path
 from protocol.names import Epoch
@@ -131,6 +132,7 @@ class GuestIdentity:
     node: str
     is_boot: bool
     plug: Plug = PLAIN_PLUG
+    forwards: tuple[Forward, ...] = BUILT_IN_FORWARDS
 
 
 class SwitchLink:
@@ -285,6 +287,7 @@ class SwitchLink:
                 until_s=self._lease_end_s(),
                 is_boot=self._is_boot,
                 plug=guest.plug,
+                forwards=guest.forwards,
             )
             self._queue(self._attachment)
             self._received = self._acknowledged = 0

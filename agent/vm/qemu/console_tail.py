@@ -21,11 +21,11 @@ class ConsoleTail:
 
     @property
     def has_panic(self) -> bool:
-        return any(line.startswith(_PANIC) for line in self._lines())
+        return any(line.startswith(_PANIC) for line in printable_lines(self._kept))
 
     def describe(self) -> str:
         """Return a sentence with the last lines, without the stack trace that follows a panic."""
-        lines = self._lines()
+        lines = printable_lines(self._kept)
         panics = [number for number, line in enumerate(lines) if line.startswith(_PANIC)]
         shown = lines[: panics[-1] + 1] if panics else lines
         if not shown:
@@ -33,8 +33,9 @@ class ConsoleTail:
         last = " | ".join(line[:_LINE_CHARS_MAX] for line in shown[-_LINES_MAX:])
         return f"Last lines of its console: {last}"
 
-    def _lines(self) -> list[str]:
-        """Return the lines that are not blank, as printable text."""
-        text = _ESCAPES.sub("", self._kept.decode(errors="replace"))
-        printable = ("".join(filter(str.isprintable, line)) for line in text.split("\n"))
-        return [line for raw in printable if (line := _TIMESTAMP.sub("", raw).strip())]
+
+def printable_lines(output: bytes) -> list[str]:
+    """Return the lines that are not blank, as printable text."""
+    text = _ESCAPES.sub("", output.decode(errors="replace"))
+    printable = ("".join(filter(str.isprintable, line)) for line in text.split("\n"))
+    return [line for raw in printable if (line := _TIMESTAMP.sub("", raw).strip())]

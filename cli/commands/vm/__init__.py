@@ -21,7 +21,9 @@ from cli.render import tables
 from cli.results import MemoryWatch, OperationFailed, watch_memory
 from cli.session import Command, Data, NoWait, Session, examples
 from cli.waiting import wait_for_checkpoint_job, wait_for_vm
+from protocol.container_image import parse_command, parse_environment
 from protocol.error_codes import ErrorCode
+from protocol.guest_ports import parse_ports
 from protocol.names import PAGE_BYTES, Fill
 from protocol.units import SECTOR_BYTES, format_size, parse_size
 from protocol.vm_settings.table import GENERATED_SETTINGS
@@ -219,6 +221,33 @@ def create(
             help="How a Linux guest boots: kernel, or disk (by its boot loader). Default: kernel.",
         ),
     ] = None,
+    container_image: Annotated[
+        Path | None,
+        typer.Option(
+            metavar="FILE",
+            help="Run this image, a file from docker save or podman save, in a Linux guest.",
+        ),
+    ] = None,
+    env: Annotated[
+        list[str] | None,
+        typer.Option(metavar="NAME=VALUE", help="Add to the image's environment. Can be repeated."),
+    ] = None,
+    command_line: Annotated[
+        str | None,
+        typer.Option(
+            "--command",
+            metavar="TEXT",
+            help="Replace the image's command. Quotes group words; no shell runs it.",
+        ),
+    ] = None,
+    port: Annotated[
+        list[str] | None,
+        typer.Option(
+            metavar="N",
+            help="Make this TCP port of a Linux guest reachable. Can be repeated. Default: the "
+            "image's exposed ports.",
+        ),
+    ] = None,
     seed: Annotated[
         int | None,
         typer.Option(
@@ -288,6 +317,8 @@ def create(
     If the cluster has shared volumes, the VM's files go on one of them, because a VM outside shared
     storage is not highly available.
     """
+    if container_image is not None:
+        guest = GuestKind.LINUX
     body = request_body(
         name,
         memory,
@@ -314,10 +345,18 @@ def create(
     body |= parse_settings(stored_settings)
     body |= {"disk_kind": "dynamic"} if dynamic_disks else {}
     body |= {"parents": parent} if parent else {}
+    try:
+        body |= {"env": parse_environment(env)} if env else {}
+        body |= {"command": parse_command(command_line)} if command_line else {}
+        body |= {"ports": parse_ports(port)} if port else {}
+    except ValueError as error:
+        raise UsageError(str(error)) from None
 
     async def command(session: Session) -> int:
         if unused := find_unused_option(parse_workload(workload), body.get("disks", ())):
             session.stderr.print(f"Warning: {unused}.", soft_wrap=True)
+        if container_image is not None:
+            body["container_image"] = session.convert_container_image(container_image)
         if guest is GuestKind.LINUX and not (kernel or boot is BootSource.DISK):
             await _prepare_linux_image(session)
         async with watch_memory(session, off or no_wait, group=name) as watch:

@@ -24,6 +24,7 @@ from coordinator.status.io.listing import list_vms
 from coordinator.vms.create_request import CreateVm
 from coordinator.vms.io.creation_schemas import CreateBody
 from coordinator.vms.io.merging import delete_after_merge
+from coordinator.vms.io.programs import apply_container_image, forwards_of
 from coordinator.vms.io.schemas import (
     DefaultPaths,
     DefaultPathsBody,
@@ -38,6 +39,7 @@ from coordinator.vms.lifecycle import DeleteVm, StartVm, StopVm
 from coordinator.vms.reconfigure import MoveStoppedVm, RenameVm, SetDefaultPaths, SetVm
 from coordinator.vms.roles import SetVmRole
 from protocol.api.vms import Vm
+from protocol.container_image import Program
 from protocol.error_codes import ErrorCode
 from protocol.errors import Refused
 from protocol.io.boot_files import check_boot_files
@@ -88,14 +90,17 @@ class VmHandlers:
         if body.boot == "disk" and not (body.disk_image or body.attach or body.parents):
             message = "There is nothing on the disk to boot: give a disk image, or attach a disk."
             return error(ErrorCode.BAD_GUEST, message)
-        if body.disk_image:
-            try:
+        program = None
+        try:
+            if folder := body.container_image:
+                body, program = await asyncio.to_thread(apply_container_image, body, folder)
+            if body.disk_image:
                 body = await asyncio.to_thread(_with_disk_for_image, body, body.disk_image)
-            except Refused as refused:
-                return error(ErrorCode.BAD_DISK_IMAGE, refused.message)
+        except Refused as refused:
+            return error(ErrorCode.BAD_DISK_IMAGE, refused.message)
         if body.start and (refusal := await self._check_boot_files(body.kernel, body.initrd)):
             return refusal
-        request = create_vm_request(body)
+        request = create_vm_request(body, program)
         if body.workload.trace and body.guest != "linux":
             folders = self._core.snapshot.state.config.node_folders
             if refusal := await asyncio.to_thread(_check_trace, request.spec, folders):
@@ -209,6 +214,19 @@ def check_guest(body: CreateBody) -> Reply | None:
             "guest to linux."
         )
         return error(ErrorCode.BAD_GUEST, message)
+    if body.guest != "linux" and (body.container_image or body.ports):
+        message = "A container image and ports are for Linux guests: set guest to linux."
+        return error(ErrorCode.BAD_GUEST, message)
+    if (body.env or body.command) and not body.container_image:
+        message = "An environment and a command are for a container image: name one."
+        return error(ErrorCode.BAD_GUEST, message)
+    other_sources = (body.kernel, body.initrd, body.disk_image, body.attach, body.parents)
+    if body.container_image and (any(other_sources) or body.boot == "disk"):
+        message = (
+            "A container image runs in the built-in guest, from a new disk: leave out kernel, "
+            "initrd, disk_image, boot, attach and parents."
+        )
+        return error(ErrorCode.BAD_GUEST, message)
     try:
         _with_adapters(body, VmSpec(body.memory, body.workload, body.fill, 0))
     except ValueError as invalid:
@@ -254,7 +272,7 @@ def _with_disk_for_image(body: CreateBody, path: str) -> CreateBody:
     return body if body.disks else body.model_copy(update={"disks": [size_bytes]})
 
 
-def create_vm_request(body: CreateBody) -> CreateVm:
+def create_vm_request(body: CreateBody, program: Program | None = None) -> CreateVm:
     """Build the core request for a new VM, with a random seed if the body has none."""
     spec = VmSpec(
         body.memory,
@@ -273,6 +291,7 @@ def create_vm_request(body: CreateBody) -> CreateVm:
         guest = replace(guest, disk_image=body.disk_image or "", boot=body.boot)
         workload = LINUX_WORKLOAD if body.workload.name == "idle" else body.workload
         spec = replace(spec, guest=guest, workload=workload, fill=Fill.ZERO)
+        spec = replace(spec, ports=forwards_of(body), program=program)
     spec = _with_adapters(body, spec)
     node = None if body.node is None else NodeName(body.node)
     vm, disk = VmName(body.name), body.disk_resource or ""

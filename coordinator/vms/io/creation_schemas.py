@@ -1,8 +1,8 @@
 """The request body for a new VM, which experiment files share."""
 
-from typing import Annotated, Literal
+from typing import Annotated, Any, Literal
 
-from pydantic import Field, PlainValidator, WithJsonSchema
+from pydantic import BeforeValidator, Field, PlainValidator, WithJsonSchema
 
 from coordinator.io.api.models import (
     KIND_DESCRIPTION,
@@ -19,6 +19,8 @@ from coordinator.io.api.models import (
 from coordinator.io.api.setting_fields import request_field, with_settings
 from coordinator.networks.io.adapter_schemas import AdapterBody
 from coordinator.vms.io.drive_schemas import ISO_DESCRIPTION, IsoPath
+from protocol.container_image import parse_command, parse_environment
+from protocol.guest_ports import parse_ports
 from protocol.names import Fill, Workload
 from protocol.vm_settings.table import GENERATED_SETTINGS
 from protocol.workload import parse_workload
@@ -41,6 +43,19 @@ WorkloadText = Annotated[
     WithJsonSchema({"type": "string", "examples": ["hotspot:rate=50MB/s,set=64MiB", "idle"]}),
 ]
 BootText = Annotated[str, Field(max_length=PATH_CHARS_MAX)]
+_TEXTS: dict[str, Any] = {"type": "array", "items": {"type": "string"}}
+_TEXTS_BY_NAME: dict[str, Any] = {"type": "object", "additionalProperties": {"type": "string"}}
+CommandLine = Annotated[
+    tuple[str, ...],
+    BeforeValidator(parse_command),
+    WithJsonSchema({"anyOf": [{"type": "string"}, _TEXTS]}),
+]
+Environment = Annotated[
+    dict[str, str],
+    BeforeValidator(parse_environment),
+    WithJsonSchema({"anyOf": [_TEXTS_BY_NAME, _TEXTS]}),
+]
+Ports = Annotated[tuple[int, ...], BeforeValidator(parse_ports)]
 
 
 @with_settings(GENERATED_SETTINGS, request_field)
@@ -126,4 +141,17 @@ class CreateBody(Body):
     )
     boot: Literal["kernel", "disk"] = Field(
         "kernel", description="kernel, or disk to start the boot loader on its first disk"
+    )
+    container_image: BootText | None = Field(
+        None,
+        description="the folder that hvlab image convert prints; a Linux guest runs that image",
+    )
+    env: Environment | None = Field(
+        None, description="an object with text values, which are added to the image's environment"
+    )
+    command: CommandLine | None = Field(
+        None, description="a list of arguments, in place of the image's command"
+    )
+    ports: Ports | None = Field(
+        None, description="a list of a Linux guest's TCP ports (default: those of its image)"
     )

@@ -96,6 +96,8 @@ class TransferHandlers:
 def import_request(body: ImportBody) -> ImportVm | Reply:
     if refusal := check_guest(body):
         return refusal
+    if body.container_image:
+        return error(ErrorCode.BAD_GUEST, "An export has its own disk: leave out container_image.")
     saved = None if body.saved is None else Epoch(body.saved)
     create = create_vm_request(body)
     try:

@@ -26,9 +26,10 @@ from lab.net.vmswitch import dhcp
 from lab.net.vmswitch.io.gateway import GUEST_SUBNET, Gateway
 from lab.polling import until
 from linux_image.io.cache import LinuxImage
+from protocol.guest_ports import BUILT_IN_FORWARDS, SERVICES
 from protocol.io.kernel import die_with_parent
 from protocol.names import PAGE_BYTES, Fill, LinuxGuest, VmSpec
-from protocol.vm_switch import SERVICES, guest_address, mac_address
+from protocol.vm_switch import guest_address, mac_address
 from protocol.workload import LINUX_WORKLOAD
 
 _FRAME_BYTES_MAX = 65536
@@ -39,7 +40,7 @@ class _Switch:
     """Connects the gateway to one QEMU at a time, and answers DHCP."""
 
     def __init__(self, address: str) -> None:
-        self.gateway = Gateway(address)
+        self.gateway = Gateway(address, BUILT_IN_FORWARDS)
         interface = IPv4Interface((guest_address(address), GUEST_SUBNET.prefixlen))
         self._settings = dhcp.GuestSettings(interface, GUEST_SUBNET[1], "bench", "")
         self._port: socket.socket | None = None

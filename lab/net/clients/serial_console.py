@@ -6,12 +6,15 @@ from collections.abc import Callable
 from pathlib import Path
 
 from agent.network.io.switch_link import connect_console
+from agent.vm.qemu.console_tail import printable_lines
+from lab.errors import LabError
 from lab.net.vmswitch.config import socket_path
 from lab.net.vmswitch.io.links import read_messages
 from protocol.errors import ProtocolError
 from protocol.vm_switch import PAYLOAD_BYTES_MAX, Attach, Data, Watch, encode
 
 RETRY_S = 0.2
+REPLY_TIMEOUT_S = 5.0
 TYPED_AHEAD_BYTES_MAX = 1 << 20
 
 
@@ -69,3 +72,16 @@ class SerialConsole:
         for at in range(0, len(self._typed), PAYLOAD_BYTES_MAX):
             self._writer.write(encode(Data(bytes(self._typed[at : at + PAYLOAD_BYTES_MAX]))))
         self._typed.clear()
+
+
+async def recent_lines(folder: Path, address: str) -> list[str]:
+    """Return the end of a guest's output since its boot, as printable text. Raises LabError."""
+    output: asyncio.Queue[bytes] = asyncio.Queue()
+    console = SerialConsole(folder, address)
+    following = asyncio.create_task(console.follow(output.put_nowait, lambda _node: None))
+    try:
+        return printable_lines(await asyncio.wait_for(output.get(), REPLY_TIMEOUT_S))
+    except TimeoutError:
+        raise LabError("the VM switch does not run, or does not answer") from None
+    finally:
+        following.cancel()

@@ -17,7 +17,7 @@ from lab.net.vmswitch.config import NAME as VM_SWITCH
 from lab.net.vmswitch.ssh_key import INSTALL_SSH, ensure_key
 from lab.process.namespaces import run_in_namespace
 from protocol.api.vms import Vm
-from protocol.vm_switch import service_endpoints
+from protocol.guest_ports import SERVICES, by_guest_port
 
 BOOT_TIMEOUT_S = 120.0
 PROBE_INTERVAL_S = 0.25
@@ -101,13 +101,14 @@ async def wait_for_ssh(
     check_reachable(row := await api.vm(vm))
     if shutil.which("ssh") is None:
         raise LabError(f"ssh is not installed: {INSTALL_SSH}")
-    address, _, port = service_endpoints(row["address"])["ssh"].rpartition(":")
+    address = row["address"]
+    port = by_guest_port(row["ports"])[SERVICES["ssh"]]
     if isinstance(record, Path):
         folder, namespace, log = record, "", "docker compose logs console"
     else:
         folder, namespace = record.state_dir, (await find_access(record, url, vm, cluster)).host
         log = f"hvlab logs {VM_SWITCH}"
-    target = SshTarget(address, int(port), ensure_key(folder), namespace)
+    target = SshTarget(address, port, ensure_key(folder), namespace)
     loop = asyncio.get_running_loop()
     began = healthy_at = loop.time()
     has_noted = False

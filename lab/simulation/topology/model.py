@@ -15,7 +15,18 @@ DISK_WORKLOAD = "ledger:rate=20KiB/s,entry=4096"
 DISK_WORKLOADS_MAX = 32
 """A simulated volume has room for this many files."""
 
-LINUX_KEYS = ("guest", "kernel", "initrd", "append", "disk_image", "boot")
+LINUX_KEYS = (
+    "guest",
+    "kernel",
+    "initrd",
+    "append",
+    "disk_image",
+    "boot",
+    "container_image",
+    "env",
+    "command",
+    "ports",
+)
 NOT_LOCAL: dict[str, object] = {
     "local": False,
     "ha": False,

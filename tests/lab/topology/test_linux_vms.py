@@ -34,6 +34,11 @@ def test_paths_are_relative_to_the_file_and_survive_a_dump(tmp_path):
         ("guest: linux, boot: disk", "add disk_image"),
         ("guest: linux, boot: disk, append: quiet, disk_image: x", "append does not apply"),
         ("guest: linux, disk: 64MiB", "use: volume"),
+        ("container_image: a.tar", "use: volume"),
+        ("container_image: a.tar, kernel: /k", "kernel does not apply"),
+        ("container_image: a.tar, env: {FSYNC: false}", "in quotes"),
+        ("guest: linux, command: ls", "add container_image"),
+        ("ports: [80]", "add guest: linux"),
         ("guest: linux, disk: 1000", "multiple of"),
     ],
 )
@@ -45,3 +50,14 @@ def test_invalid_linux_vm_key_is_named_in_the_error(keys, named):
 def test_built_in_linux_needs_its_memory():
     with pytest.raises(TopologyError, match="128MiB"):
         parse_topology(f"{LAB}vms: {{web01: {{memory: 64MiB, guest: linux}}}}")
+
+
+def test_container_image_implies_linux_and_survives_a_dump(tmp_path):
+    vm = """{memory: 256MiB, container_image: a.tar, command: 'x "y z"', env: [A=010], ports: 80}"""
+    (tmp_path / "lab.yaml").write_text(f"{LAB}{SAN}vms: {{app: {vm}}}")
+
+    topology = load_topology(tmp_path / "lab.yaml")
+
+    assert topology.vms["app"].guest == "linux"
+    assert topology.vms["app"].container_image == str(tmp_path / "a.tar")
+    assert parse_topology(dump_topology(topology)) == topology

@@ -45,6 +45,7 @@ NOT_RUN = {
     "hvlab play my-script --fabric compose": "needs Docker",
     "hvlab topology form compose/topology.yaml --api http://127.0.0.1:8480": "needs Docker",
     "hvlab play my-script --fabric netns --json": "needs root",
+    "hvlab image convert app.tar": "needs Docker",
     "hvlab image build --force": "downloads from a Debian mirror",
     "hvlab image build --folder x": "downloads from a Debian mirror",
     'eval "$(hvlab completion zsh)"': "is not for bash",

@@ -5,7 +5,7 @@ import pytest
 from agent.network.tcp_state import ECHO_PORT
 from lab.net.clients.clients import connect
 from lab.process.namespaces import run_in_namespace
-from protocol.vm_switch import client_port
+from protocol.guest_ports import client_port
 from tests.console.driver import ConsoleLab
 from tests.live.cli import WITHIN_S
 from tests.live.wires import needs_rights

@@ -15,7 +15,7 @@ from lab.deploy.supervisor import kill_node
 from lab.home import Home
 from lab.net.clients.clients import close, open_tcp_clients, run_load
 from lab.topology.topology import parse_topology
-from protocol.vm_switch import client_port
+from protocol.guest_ports import client_port
 
 pytestmark = pytest.mark.slow
 STUMBLING = Programs(agent=(sys.executable, "-m", "tests.live.stumbling_agent"))

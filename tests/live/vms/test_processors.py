@@ -15,8 +15,8 @@ from lab.cluster import running_cluster
 from lab.home import Home
 from lab.net.clients.clients import connect
 from lab.topology.topology import parse_topology
+from protocol.guest_ports import client_port
 from protocol.processors import DEFAULT_PROCESSOR
-from protocol.vm_switch import client_port
 
 MIXED = """
 name: {name}

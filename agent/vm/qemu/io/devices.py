@@ -8,6 +8,7 @@ from agent.vm.qemu.io.disk import Disks
 from agent.vm.qemu.io.dvd import DvdDrives
 from agent.vm.qemu.io.linked_device import LinkedDevice
 from agent.vm.qemu.io.nic import NetworkAdapter
+from agent.vm.qemu.io.program import ProgramSettings
 from protocol.errors import Refused
 from protocol.vm_settings.adapter_list import adapters_of
 
@@ -28,7 +29,7 @@ def create_devices(context: DeviceContext) -> list[Device]:
     """Create the devices. The list must depend on the VM's specification alone."""
     count = len(adapters_of(context.config.spec))
     adapters = [NetworkAdapter(context, index) for index in range(count)]
-    devices: list[Device] = [SerialPort(context), *adapters]
+    devices: list[Device] = [SerialPort(context), *adapters, ProgramSettings(context)]
     guest, ring = context.config.spec.guest, context.shared.ring
     if ring is not None:
         devices.append(Disks(context, ring))

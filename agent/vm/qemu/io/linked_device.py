@@ -21,7 +21,8 @@ class LinkedDevice(Device):
     ) -> None:
         config = context.config
         node = "" if config.vm_switch is None else config.vm_switch.node
-        guest = GuestIdentity(config.spec.address, config.name, node, config.boot, plug)
+        forwards = tuple(config.spec.forwards.values())
+        guest = GuestIdentity(config.spec.address, config.name, node, config.boot, plug, forwards)
         self._link = SwitchLink(kind, guest, context, connect, on_output)
         self.qemu_fd = self._link.qemu_end.fileno()
         """QEMU's end of the link.

@@ -43,6 +43,7 @@ from agent.vm.qemu.io.monitor import Event, MonitorClosed, Request
 from agent.vm.qemu.io.process import QemuProcess
 from agent.vm.qemu.io.state_transfer import StateTransfer
 from agent.vm.throttle import CpuThrottle
+from linux_image.containers.runtime import EXIT_RECORD, read_exit
 from protocol.errors import ClusterError, Refused
 from protocol.io.clock import WallClockWatch
 from protocol.io.realtime import THIS_THREAD, BoostPriority, boost, unboost
@@ -150,7 +151,7 @@ class QemuWorker:
             return EXIT_AGENT_GONE
         except MonitorClosed:
             if self._is_powered_off:
-                return self._report_exit(EXIT_DONE, POWERED_OFF)
+                return self._report_power_off()
             ending = self._qemu.describe_exit()
             if self._is_loading:
                 ending = f"The device state did not load. {ending}"
@@ -550,6 +551,16 @@ class QemuWorker:
         self._control.write_reply(command.sequence, state, self._control.granted_epoch, at_ns)
         os.eventfd_write(self._shared.reply_fd, 1)
         self._has_replied = True
+
+    def _report_power_off(self) -> int:
+        """A guest also powers off when the program of its container image has failed."""
+        status, output = read_exit(bytes(self._shared.memory.view[EXIT_RECORD]))
+        if not status:
+            return self._report_exit(EXIT_DONE, POWERED_OFF)
+        tail = ConsoleTail()
+        tail.feed(output)
+        reason = f"The program exited with status {status}. {tail.describe()}"
+        return self._report_exit(EXIT_FAILED, reason)
 
     def _report_exit(self, status: int, reason: str) -> int:
         self._control.set_reason(reason)

@@ -12,11 +12,11 @@ from agent.network.tcp_state import ECHO_PORT, PORTS
 from lab.net.relay.io.streams import RESET
 from lab.net.relay.ports import Port
 from protocol.errors import BadFrame
+from protocol.guest_ports import client_port
 from protocol.io.clock import boottime
 from protocol.io.owner_gate import OwnerGate
 from protocol.messages import Datagram, TunnelData, TunnelOpen
 from protocol.proxy_stream import WINDOW_BYTES
-from protocol.vm_switch import client_port
 
 if TYPE_CHECKING:
     from lab.net.relay.io.vm_ports import AdapterTunnel

@@ -12,15 +12,16 @@ import socket
 import stat
 import subprocess
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from ipaddress import IPv4Network
 
 from agent.vm.qemu.io.probe import find_qemu
 from lab.net.vmswitch.forwarding import is_syn, refusal_of, source_port
 from lab.net.vmswitch.io.listed_clients import ListedClients
+from protocol.guest_ports import Forward
 from protocol.io.kernel import die_with_parent, disconnect, pidfd_getfd, pidfd_open
 from protocol.io.owner_gate import OwnerGate
-from protocol.vm_switch import SERVICES, client_port, guest_address
+from protocol.vm_switch import guest_address
 
 GUEST_SUBNET = IPv4Network("10.127.0.0/16")
 BACKLOG = 512
@@ -29,16 +30,16 @@ _BUFFER_BYTES = 4 << 20
 log = logging.getLogger(__name__)
 
 
-def gateway_arguments(address: str, frames_fd: int) -> list[str]:
+def gateway_arguments(address: str, forwards: Sequence[Forward], frames_fd: int) -> list[str]:
     """Return QEMU's options for the gateway of the VM at `address`."""
-    forwards = (
-        f"hostfwd=tcp:{address}:{client_port(port)}-{guest_address(address)}:{port}"
-        for port in SERVICES.values()
+    rules = (
+        f"hostfwd=tcp:{address}:{port.client}-{guest_address(address)}:{port.guest}"
+        for port in forwards
     )
     stack = f"user,id=user,restrict=on,ipv6=off,net={GUEST_SUBNET},host={GUEST_SUBNET[1]}"
     return [
         *("-machine", "none", "-nodefaults", "-no-user-config", "-display", "none"),
-        *("-netdev", ",".join((stack, *forwards))),
+        *("-netdev", ",".join((stack, *rules))),
         *("-netdev", f"dgram,id=switch,local.type=fd,local.str={frames_fd}"),
         *("-netdev", "hubport,id=a,hubid=0,netdev=user"),
         *("-netdev", "hubport,id=b,hubid=0,netdev=switch"),
@@ -48,10 +49,11 @@ def gateway_arguments(address: str, frames_fd: int) -> list[str]:
 class Gateway:
     """The gateway process of one VM. `frames` is its Ethernet link. Raises OSError."""
 
-    def __init__(self, address: str) -> None:
+    def __init__(self, address: str, forwards: Sequence[Forward]) -> None:
         program = find_qemu()
         if program is None:
             raise OSError(errno.ENOENT, "QEMU is not installed")
+        self._forwards = forwards
         self._has_backlog = False
         self._gate = OwnerGate()
         self._checked: set[int] = set()
@@ -63,7 +65,7 @@ class Gateway:
                 for end in (self.frames, theirs):
                     end.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, _BUFFER_BYTES)
                 self._process = subprocess.Popen(
-                    [program, *gateway_arguments(address, theirs.fileno())],
+                    [program, *gateway_arguments(address, forwards, theirs.fileno())],
                     stdin=subprocess.DEVNULL,
                     stderr=self._errors,
                     pass_fds=[theirs.fileno()],
@@ -96,7 +98,7 @@ class Gateway:
                     if sock is not None and _is_listener(sock):
                         sock.listen(BACKLOG)
                         count += 1
-        self._has_backlog = count >= len(SERVICES)
+        self._has_backlog = count >= len(self._forwards)
 
     def screen(self, frames: list[bytes]) -> list[bytes]:
         """Return the gateway's frames that may go to the guest.

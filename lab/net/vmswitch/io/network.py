@@ -8,7 +8,7 @@ from collections.abc import Callable
 from functools import partial
 from ipaddress import IPv4Address, IPv4Interface, IPv4Network
 
-from lab.net.vmswitch import dhcp
+from lab.net.vmswitch import dhcp, dns
 from lab.net.vmswitch.config import GuestNetwork
 from lab.net.vmswitch.forwarding import ARP, ETHERNET_BYTES, IPV4, is_group, may_forward
 from lab.net.vmswitch.io.bridge import open_bridge_port
@@ -16,9 +16,10 @@ from lab.net.vmswitch.io.gateway import GUEST_SUBNET, Gateway
 from lab.net.vmswitch.io.links import GuestPort
 from lab.net.vmswitch.vlans import UNTAGGED_PORT, VlanPort
 from protocol.errors import BadFrame
+from protocol.guest_ports import Forward
 from protocol.vm_settings.adapter_list import LEGACY_MAX, SYNTHETIC_MAX
 from protocol.vm_settings.adapters import parse_mac
-from protocol.vm_switch import PAYLOAD_BYTES_MAX, Attach, guest_address, mac_address
+from protocol.vm_switch import PAYLOAD_BYTES_MAX, Attach, guest_address, host_label, mac_address
 
 IDLE_TIMEOUT_S = 60.0
 """A gateway ends, and with it its clients' connections, when its VM has no worker for this long."""
@@ -60,6 +61,7 @@ class AdapterPort(GuestPort):
         self.mac, self.vlans = b"", UNTAGGED_PORT
         self._segment, self._address, self._has_address = segment, address, index == 0
         self._name = ""
+        self._forwards: tuple[Forward, ...] = ()
         self._gateway: tuple[Gateway, Uplink] | None = None
         self._idle_since: float | None = None
 
@@ -75,8 +77,11 @@ class AdapterPort(GuestPort):
             raise BadFrame(str(error)) from None
         if self.mac != known_mac:
             self._segment.index_ports()
-        if attach.is_boot:  # the clients of the previous boot must not wait for their timeouts
+        # The clients of the previous boot must not wait for their timeouts.
+        if attach.is_boot or attach.forwards != self._forwards:
             self.close_gateway()
+        self._forwards = attach.forwards
+        self._segment.register(attach.vm, self._address)
         self._open_gateway()
 
     def on_output(self, payload: bytes) -> None:
@@ -88,6 +93,10 @@ class AdapterPort(GuestPort):
         source = frame[6:12]
         if self._has_address and vlan == plug.vlan.id and dhcp.is_request(frame):
             if reply := dhcp.reply_to(frame, segment.settings(self._address, self._name)):
+                self.deliver([reply])
+            return
+        if self._has_address and vlan == plug.vlan.id and dns.is_query(frame, segment.server):
+            if reply := dns.reply_to(frame, segment.look_up):
                 self.deliver([reply])
             return
         is_with_clients = not (vlan or plug.segment)
@@ -140,7 +149,7 @@ class AdapterPort(GuestPort):
     def _open_gateway(self) -> None:
         if self._gateway is None and self._has_address and self._segment.is_forwarded:
             try:
-                gateway = Gateway(self._address)
+                gateway = Gateway(self._address, self._forwards)
             except OSError as error:
                 log.error("cannot start the gateway of %r: %s", self._name, error)
             else:
@@ -163,6 +172,8 @@ class Segment:
         self._subnet = IPv4Network(network.subnet)
         self.is_forwarded = self._subnet.is_loopback
         self.guest_subnet = GUEST_SUBNET if self.is_forwarded else self._subnet
+        self.server = GUEST_SUBNET[1] if self.is_forwarded else IPv4Address(network.address)
+        self._addresses: dict[str, str] = {}
         self.uplink: Uplink | None = None
         self.ports: dict[tuple[str, int], AdapterPort] = {}
         self._by_mac: dict[bytes, list[AdapterPort]] = {}
@@ -191,10 +202,20 @@ class Segment:
         for port in self.ports.values():
             self._by_mac.setdefault(port.mac, []).append(port)
 
+    def register(self, name: str, address: str) -> None:
+        """Note a VM's name. Its address may have been that of a deleted or renamed VM."""
+        self._addresses = {vm: at for vm, at in self._addresses.items() if at != address}
+        self._addresses[name.lower()] = address
+
+    def look_up(self, name: str) -> IPv4Address | None:
+        """Return the address of the guest that has this VM name, or else this host name."""
+        by_host_name = {host_label(vm): at for vm, at in self._addresses.items()}
+        address = self._addresses.get(name.lower()) or by_host_name.get(name.lower())
+        return guest_address(address) if address else None
+
     def settings(self, address: str, name: str) -> dhcp.GuestSettings:
         interface = IPv4Interface((guest_address(address), self.guest_subnet.prefixlen))
-        server = self.guest_subnet[1] if self.is_forwarded else IPv4Address(self._network.address)
-        return dhcp.GuestSettings(interface, server, name, self._authorized_key())
+        return dhcp.GuestSettings(interface, self.server, name, self._authorized_key())
 
     def forward_to_guests(self, frame: bytes, sender: AdapterPort | None, vlan: int = 0) -> bool:
         """Deliver a frame to the guests that it is for. Return whether it is for others too.

@@ -1,13 +1,13 @@
-"""Which frames are forwarded, and the answers to DHCP requests."""
+"""Which frames are forwarded, and the answers to DHCP and DNS requests."""
 
 import struct
 from ipaddress import IPv4Address, IPv4Interface, IPv4Network
 
 import pytest
 
-from lab.net.vmswitch import dhcp
+from lab.net.vmswitch import dhcp, dns
 from lab.net.vmswitch.forwarding import ARP, BROADCAST, IPV4, may_forward
-from protocol.vm_switch import mac_address
+from protocol.vm_switch import host_label, mac_address
 
 MAC, SUBNET = mac_address("10.0.1.254"), IPv4Network("10.0.1.0/24")
 KEY = "ssh-ed25519 AAAA hvlab"
@@ -74,4 +74,24 @@ def test_truncated_requests_get_no_answer():
     ("name", "label"), [("Web 01_a", "Web-01-a"), ("数据库", "linux"), ("a" * 100, "a" * 63)]
 )
 def test_vm_name_becomes_valid_host_name(name, label):
-    assert dhcp.host_label(name) == label
+    assert host_label(name) == label
+
+
+def dns_frame(name, kind):
+    question = bytes((len(name),)) + name + struct.pack(">xHH", kind, 1)
+    return ip_frame("10.0.1.5") + struct.pack(">HH4xHHH6x", 999, 53, 7, 0x100, 1) + question
+
+
+@pytest.mark.parametrize(
+    ("name", "kind", "code", "answers"), [(b"db", 1, 0, 1), (b"db", 28, 0, 0), (b"other", 1, 3, 0)]
+)
+def test_dns_has_only_the_ipv4_addresses_of_vms(name, kind, code, answers):
+    reply = dns.reply_to(dns_frame(name, kind), {"db": SUBNET[9]}.get)
+    assert reply[45] & 0xF == code
+    assert reply[49] == answers
+    assert reply.endswith(SUBNET[9].packed) is bool(answers)
+
+
+def test_truncated_dns_query_gets_no_answer():
+    frame = dns_frame(b"db", 1)
+    assert not any(dns.reply_to(frame[:length], {}.get) for length in range(len(frame)))

@@ -20,10 +20,10 @@ from lab.net.clients.dialects import WEB
 from lab.net.fabric.layout import VmNetwork
 from lab.net.relay.io.vm_ports import VmPorts
 from protocol.codec import encode_frame
+from protocol.guest_ports import client_port
 from protocol.io.clock import boottime
 from protocol.messages import TunnelOpen
 from protocol.names import PAGE_BYTES, Epoch, Workload
-from protocol.vm_switch import client_port
 from tests.support.other_user import ask, needs_other_user, other_users_socket
 
 SWITCH, PORT, SUBNET, VM = "127.9.78.250", 3345, "127.9.178.0/24", "127.9.178.254"

@@ -1,0 +1,64 @@
+"""Turns a new VM's container image and ports into parts of its specification."""
+
+import errno
+import json
+import socket
+from pathlib import Path
+
+from coordinator.vms.io.creation_schemas import CreateBody
+from protocol.container_image import DESCRIPTION_FILE, DISK_FILE, ContainerImage, Program
+from protocol.errors import Refused
+from protocol.guest_ports import Forward, assign_forwards, parse_ports
+from protocol.io.disk_image import inspect_image
+from protocol.records import from_plain
+from protocol.units import exact_size
+
+_UNUSED_LOOPBACK_ADDRESS = "127.255.255.254"
+
+
+def apply_container_image(body: CreateBody, folder: str) -> tuple[CreateBody, Program]:
+    """Return the body with the image's disk and ports, and the program. Raises `Refused`."""
+    image = _read_description(folder)
+    name = image.program.image
+    disk = f"{folder}/{DISK_FILE}"
+    size_bytes = inspect_image(disk).size_bytes
+    if body.disks and body.disks[0] < size_bytes:
+        raise Refused(
+            f"The image {name} needs a disk of {exact_size(size_bytes)}, not "
+            f"{exact_size(body.disks[0])}: give a larger size, or none."
+        )
+    try:
+        ports = parse_ports(image.ports) if body.ports is None else body.ports
+    except ValueError as error:
+        raise Refused(f"The exposed ports of {name} cannot be used: {error}.") from None
+    program = image.program_with(body.env or {}, body.command or ())
+    return body.model_copy(update={"disk_image": disk, "ports": ports}), program
+
+
+def _read_description(folder: str) -> ContainerImage:
+    try:
+        path = Path(folder, DESCRIPTION_FILE)
+        if path.is_file():
+            image: ContainerImage = from_plain(ContainerImage, json.loads(path.read_bytes()))
+            return image
+    except (OSError, ValueError):
+        pass
+    raise Refused(
+        f"The coordinator finds no converted container image in {folder!r}: name the folder that "
+        "hvlab image convert prints, which the coordinator and the nodes must all have."
+    )
+
+
+def forwards_of(body: CreateBody) -> tuple[Forward, ...]:
+    return assign_forwards(body.ports or (), _is_free, has_program=bool(body.container_image))
+
+
+def _is_free(port: int) -> bool:
+    """A server that listens on all addresses, such as the user's own database, has the VM's too."""
+    with socket.socket() as sock:
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        try:
+            sock.bind((_UNUSED_LOOPBACK_ADDRESS, port))
+        except OSError as error:
+            return error.errno != errno.EADDRINUSE
+    return True

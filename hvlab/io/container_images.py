@@ -1,0 +1,35 @@
+"""Has a container image converted where the lab's coordinator and nodes can read the result."""
+
+import contextlib
+import json
+import subprocess
+from pathlib import Path
+
+from hvlab._paths import child_environment
+from hvlab.errors import Refused, is_expected
+from hvlab.io.site import Site
+
+__tracebackhide__ = is_expected
+
+
+def convert_image(path: str, site: Site) -> str:
+    """Return the folder of the converted image. Blocks, and shows the progress on stderr."""
+    with contextlib.ExitStack() as opened:
+        source = None
+        if site.container:
+            with contextlib.suppress(OSError):  # then it is a path in the container, or an error
+                source = opened.enter_context(Path(path).open("rb"))
+        done = subprocess.run(
+            site.module("lab", "image", "convert", "--json", "--", "-" if source else path),
+            stdin=source,
+            stdout=subprocess.PIPE,
+            env=site.env or child_environment(),
+            check=False,
+        )
+    with contextlib.suppress(ValueError):
+        match json.loads(done.stdout):
+            case {"folder": str(folder)}:
+                return folder
+            case {"error": {"code": str(code), "message": str(message)}}:
+                raise Refused(message, code)
+    raise Refused(f"hvlab image convert {path} ended with status {done.returncode}: see its output")

@@ -1,0 +1,56 @@
+"""Gives a test an address at which its own process reaches a port of a Linux VM."""
+
+import sys
+import threading
+from ipaddress import ip_address
+
+from hvlab._paths import child_environment
+from hvlab.errors import Refused, is_expected
+from hvlab.io.command import Command
+from hvlab.io.site import Site
+from hvlab.state import Vm
+
+__tracebackhide__ = is_expected
+
+FORWARDER = (sys.executable, "-m", "lab.commands.port_forward")
+SERVICE_NAMES = {"22": "ssh", "80": "http", "6379": "redis"}
+
+
+def find_endpoint(vm: Vm, port: int | str) -> str:
+    """Return the ADDRESS:PORT inside the lab. Raises `Refused`."""
+    for name in (str(port), SERVICE_NAMES.get(str(port), "")):
+        if name in vm.ports:
+            return vm.ports[name]
+    if not vm.ports:
+        raise Refused(f"{vm.name} has no ports: it must be a Linux VM on a client network")
+    known = ", ".join(vm.ports)
+    raise Refused(f"{vm.name} has no port {port}, only {known}: create it with ports=[{port}]")
+
+
+class PortForwards:
+    """The processes that lead into a lab's network namespace or its containers."""
+
+    def __init__(self) -> None:
+        self._commands: list[Command] = []
+        self._ports: dict[str, int] = {}
+        self._lock = threading.Lock()
+
+    def reach(self, site: Site, vm: str, endpoint: str) -> tuple[str, int]:
+        """Return the host and the port for this process. Blocks."""
+        address, _, port = endpoint.rpartition(":")
+        if ip_address(address).is_loopback and not site.container:
+            return address, int(port)
+        with self._lock:
+            if endpoint not in self._ports:
+                # Only a process without threads can enter the namespaces of a rootless lab.
+                env = {**(site.env or child_environment()), "OPENBLAS_NUM_THREADS": "1"}
+                command = Command(FORWARDER, env)
+                self._commands.append(command)
+                reply = command.ask(site.name, site.container, vm, address, port)
+                self._ports[endpoint] = reply["port"]
+            return "127.0.0.1", self._ports[endpoint]
+
+    def end(self) -> None:
+        self._ports.clear()
+        while self._commands:
+            self._commands.pop().kill()

@@ -1,0 +1,1 @@
+"""Reads saved container images, and writes their disks."""

@@ -1,0 +1,169 @@
+"""Finds the image in a file of `docker save` or `podman save`.
+
+Docker's format has a manifest.json, and the OCI layout an index.json. Docker 25 and later write
+both. The archive and each layer may be compressed.
+"""
+
+import bz2
+import gzip
+import hashlib
+import lzma
+import tarfile
+import zlib
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from typing import IO, Any
+
+import zstandard
+from pydantic import BaseModel, Field, TypeAdapter, ValidationError
+
+from linux_image.containers.config import PLATFORM, ImageConfig
+from linux_image.containers.tree import BadImage
+
+SAVE_AGAIN = "write it again with docker save -o FILE IMAGE"
+DAMAGE = (
+    tarfile.TarError,
+    EOFError,
+    gzip.BadGzipFile,
+    zlib.error,
+    lzma.LZMAError,
+    zstandard.ZstdError,
+)
+"""What the libraries raise for a truncated or corrupted file."""
+
+JSON_BYTES_MAX = 4 << 20
+MEMBERS_MAX = 10_000
+_DECOMPRESSORS: dict[bytes, Callable[..., Any]] = {
+    b"\x1f\x8b\x08": gzip.open,
+    b"BZh": bz2.open,
+    b"\xfd7zXZ\0": lzma.open,
+    b"\x28\xb5\x2f\xfd": zstandard.open,
+}
+_NAME_ANNOTATIONS = ("io.containerd.image.name", "org.opencontainers.image.ref.name")
+
+
+class _DockerManifest(BaseModel):
+    config: str = Field(alias="Config")
+    tags: list[str] | None = Field(default=None, alias="RepoTags")
+    layers: list[str] | None = Field(alias="Layers")
+
+
+class _Descriptor(BaseModel):
+    digest: str
+    annotations: dict[str, str] | None = None
+
+    @property
+    def path(self) -> str:
+        return "blobs/" + self.digest.replace(":", "/")
+
+    @property
+    def name(self) -> str:
+        return next(filter(None, map((self.annotations or {}).get, _NAME_ANNOTATIONS)), "")
+
+
+class _OciDocument(BaseModel):
+    """An index, which has `manifests`, or a manifest."""
+
+    manifests: list[_Descriptor] | None = None
+    config: _Descriptor | None = None
+    layers: list[_Descriptor] | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class SavedImage:
+    """`digest` is the hash of the configuration, which in turn has the hash of each layer."""
+
+    name: str
+    digest: str
+    config: ImageConfig
+    layers: list[str]
+
+
+def decompressed(file: IO[bytes]) -> IO[bytes]:
+    """Return a reader of the file's plain content: the file itself, unless it is compressed."""
+    head = file.read(6)
+    file.seek(0)
+    for magic, open_reader in _DECOMPRESSORS.items():
+        if head.startswith(magic):
+            reader: IO[bytes] = open_reader(file)
+            return reader
+    return file
+
+
+class Archive:
+    """Raises `BadImage`, or one of `DAMAGE`."""
+
+    def __init__(self, tar: tarfile.TarFile) -> None:
+        self._tar = tar
+        self._members: dict[str, tarfile.TarInfo] = {}
+        for count, member in enumerate(tar):
+            if count >= MEMBERS_MAX:
+                break
+            self._members[member.name.removeprefix("./")] = member
+
+    def open(self, path: str) -> IO[bytes]:
+        try:
+            file = self._tar.extractfile(self._members[path])  # follows links in the archive only
+        except (KeyError, RecursionError):
+            file = None
+        if file is None:
+            raise BadImage(f"it is incomplete, as it lacks {path!r}: {SAVE_AGAIN}")
+        return file
+
+    def find_image(self) -> SavedImage:
+        """Return the archive's only image for the guest's processor."""
+        images: dict[str, SavedImage] = {}
+        try:
+            for image in (*self._docker_images(), *self._oci_images("index.json", "", set())):
+                images.setdefault(image.digest, image)
+        except (ValidationError, RecursionError):
+            raise BadImage(f"its manifest or configuration is invalid: {SAVE_AGAIN}") from None
+        if not images:
+            raise BadImage(
+                f"it has no manifest, so it is truncated or from docker export: {SAVE_AGAIN}"
+            )
+        suitable = [image for image in images.values() if image.config.platform == PLATFORM]
+        if not suitable:
+            platform = next(iter(images.values())).config.platform
+            raise BadImage(
+                f"it is for {platform!r}, but guests are {PLATFORM}: pull or build it with "
+                f"--platform {PLATFORM}, and save it again"
+            )
+        if len(suitable) > 1:
+            names = ", ".join(image.name for image in suitable)
+            raise BadImage(f"it has several images ({names}): save only one of them")
+        (image,) = suitable
+        if len(image.layers) != len(image.config.rootfs.diff_ids or ()):
+            raise BadImage(f"its manifest and its configuration list other layers: {SAVE_AGAIN}")
+        for path in image.layers:
+            self.open(path).close()
+        return image
+
+    def _docker_images(self) -> Iterator[SavedImage]:
+        if "manifest.json" in self._members:
+            text = self._read("manifest.json")
+            for manifest in TypeAdapter(list[_DockerManifest] | None).validate_json(text) or ():
+                name = manifest.tags[0] if manifest.tags else ""
+                yield self._image(name, manifest.config, manifest.layers or [])
+
+    def _oci_images(self, path: str, name: str, seen: set[str]) -> Iterator[SavedImage]:
+        """An index lists all platforms, but only those that were pulled are in the archive."""
+        if path not in self._members or path in seen:
+            return
+        seen.add(path)
+        document = _OciDocument.model_validate_json(self._read(path))
+        for descriptor in document.manifests or ():
+            yield from self._oci_images(descriptor.path, name or descriptor.name, seen)
+        if document.config is not None and document.config.path in self._members:
+            layers = [layer.path for layer in document.layers or ()]
+            yield self._image(name, document.config.path, layers)
+
+    def _image(self, name: str, config_path: str, layers: list[str]) -> SavedImage:
+        text = self._read(config_path)
+        digest = hashlib.sha256(text).hexdigest()
+        shown = name[:255] if name and name.isprintable() else digest[:12]
+        return SavedImage(shown, digest, ImageConfig.model_validate_json(text), layers)
+
+    def _read(self, path: str) -> bytes:
+        with self.open(path) as file:
+            return file.read(JSON_BYTES_MAX)

@@ -1,0 +1,71 @@
+"""What the host and the guest's /etc/program tell each other about a container's program."""
+
+import json
+import re
+
+from protocol.container_image import Program
+
+EXIT_RECORD = slice(2048, 4096)
+"""Where in its RAM the guest leaves the program's exit status and last output.
+
+Linux does not use the first page. Unlike the console's output, the record migrates with the guest.
+"""
+
+_EXIT = re.compile(rb"hvlab-exit (\d+)\n([^\0]*)")
+_CAPABILITIES = (
+    *("AUDIT_WRITE", "CHOWN", "DAC_OVERRIDE", "FOWNER", "FSETID", "KILL", "MKNOD"),
+    *("NET_BIND_SERVICE", "NET_RAW", "SETFCAP", "SETGID", "SETPCAP", "SETUID", "SYS_CHROOT"),
+)
+"""Docker's default set. Entry points need some of them to change owners and to drop privileges."""
+
+_FILE_SYSTEMS: tuple[tuple[str, str, list[str]], ...] = (
+    ("/proc", "proc", []),
+    ("/dev", "tmpfs", ["nosuid", "mode=755"]),
+    ("/dev/pts", "devpts", ["newinstance", "ptmxmode=0666", "mode=0620", "gid=5"]),
+    ("/dev/shm", "tmpfs", ["nosuid", "nodev", "mode=1777"]),
+    ("/dev/mqueue", "mqueue", []),
+    ("/sys", "sysfs", ["ro"]),
+)
+_BIND_MOUNTS = ("/etc/hostname", "/etc/hosts", "/etc/resolv.conf", "/sys/fs/cgroup")
+_OPEN_FILES_MAX = 65536
+
+
+def runtime_config(program: Program, host_name: str) -> bytes:
+    """Return the config.json of the OCI runtime specification. No shell reads any of its text."""
+    capabilities = [f"CAP_{name}" for name in _CAPABILITIES]
+    held = capabilities if program.uid == 0 else []
+    environment = list(program.environment)
+    if not any(entry.startswith("HOSTNAME=") for entry in environment):
+        environment.append(f"HOSTNAME={host_name}")
+    mounts = [
+        {"destination": path, "type": kind, "source": kind, "options": options}
+        for path, kind, options in _FILE_SYSTEMS
+    ]
+    mounts += [
+        {"destination": path, "type": "bind", "source": path, "options": ["bind"]}
+        for path in _BIND_MOUNTS
+    ]
+    config = {
+        "ociVersion": "1.0.2",
+        "root": {"path": "/data"},
+        "mounts": mounts,
+        "process": {
+            "args": program.arguments,
+            "env": environment,
+            "cwd": program.folder,
+            "user": {"uid": program.uid, "gid": program.gid, "additionalGids": program.groups},
+            "capabilities": {"bounding": capabilities, "effective": held, "permitted": held},
+            "rlimits": [
+                {"type": "RLIMIT_NOFILE", "soft": _OPEN_FILES_MAX, "hard": _OPEN_FILES_MAX}
+            ],
+        },
+        # As process 1, a server does not take its stale pid file for that of a running one.
+        "linux": {"namespaces": [{"type": "pid"}, {"type": "mount"}]},
+    }
+    return json.dumps(config, ensure_ascii=False).encode()
+
+
+def read_exit(record: bytes) -> tuple[int, bytes]:
+    """Return the exit status and the last output; status 0 if the program has not failed."""
+    match = _EXIT.match(record)
+    return (int(match[1]), match[2]) if match else (0, b"")

@@ -1,0 +1,43 @@
+#!/bin/sh
+# Runs a container image's program from the first disk, and powers off when it has exited.
+# See linux_image/containers/runtime.py.
+
+# The disk may be larger than the image, or have been extended since the last boot.
+grow_file_system() {
+    read -r sectors </sys/block/vda/size
+    blocks=$(od -An -tu4 -j1028 -N4 /dev/vda)
+    [ $((sectors / 8 - blocks)) -lt 2048 ] || resize2fs /dev/vda >/dev/null 2>&1 ||
+        echo "hvlab: the file system could not be extended to the size of the disk"
+}
+
+run() {
+    if ! mount -t ext4 -o noinit_itable /dev/vda /data; then
+        echo "hvlab: the VM's first disk is missing, or does not hold the image's file system"
+        return 125
+    fi
+    grow_file_system
+    mount -t cgroup2 cgroup2 /sys/fs/cgroup
+    insmod /lib/modules/program/*.ko
+    cat /sys/firmware/qemu_fw_cfg/by_name/opt/hvlab/program/raw >/run/config.json
+    echo 0 >/proc/sys/net/ipv4/ip_unprivileged_port_start
+    # Programs look up their own name when they start. A VM without a network gets no address.
+    tries=200
+    while [ -n "$hvlab_dhcp" ] && [ ! -e /run/bound ] && [ $((tries -= 1)) -gt 0 ]; do
+        usleep 50000
+    done
+    # An initramfs cannot be left with pivot_root.
+    [ -e /run/stopping ] ||
+        crun --cgroup-manager=disabled run --no-pivot --no-new-keyring --bundle /run program
+}
+
+# The output is a pipe, as under Docker: a program that is not root can open it as /dev/stdout.
+{
+    run
+    echo $? >/run/status
+} 2>&1 | tee /dev/console | tail -c 1900 >/run/last-output
+read -r status </run/status
+echo "hvlab: the program exited with status $status" >/dev/console
+[ ! -e /run/stopping ] || exit 0
+echo "hvlab-exit $status" | cat - /run/last-output >/run/exit
+dd if=/run/exit of=/dev/mem bs=2048 seek=1 conv=sync,notrunc
+poweroff

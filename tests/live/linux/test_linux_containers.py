@@ -1,0 +1,110 @@
+"""A VM runs a container image, which here has only the built-in guest's static BusyBox."""
+
+import asyncio
+import shlex
+import socket
+import subprocess
+
+import pytest
+
+from hvlab import Lab, Refused
+from hvlab._failure_report import sections
+from linux_image.containers.io.convert import VARIABLE
+from linux_image.io.cache import require_image
+from tests.live.wires import needs_rights
+from tests.support.container_images import entry, folder, save_image
+from tests.support.needs import needs_linux_guest, needs_program
+
+pytestmark = [
+    pytest.mark.live,
+    needs_linux_guest,
+    needs_program("debugfs", "e2fsprogs"),
+    needs_program("cpio", "cpio"),
+    needs_program("ssh", "openssh-client"),
+]
+
+TOPOLOGY = """
+name: images
+timing: {delay: 2s, threshold: 10}
+networks: {lan: {subnet: 10.0.1.0/24, gateway: true}}
+nodes: {node1: {memory: 1GiB}, node2: {memory: 1GiB}}
+san: {luns: [{name: data1, size: 2GiB, use: volume}]}
+"""
+TEXT = 'a "b" $(c) `d` \\ é,\n;'
+SERVER = b"""
+if [ -e stopped ]; then echo "stopped by $(cat stopped)" >/dev/stderr; exit 3; fi
+trap 'echo INT >stopped; exit' INT
+printf '%s|' "$(id -u)" "$PWD" "$TEXT" "$2" >index.html
+echo serving >/dev/stdout
+httpd -f -p "$1" &
+wait
+"""
+
+
+@pytest.fixture
+def image(tmp_path, monkeypatch):
+    monkeypatch.setenv(VARIABLE, str(tmp_path / "converted"))
+    monkeypatch.setenv("HVLAB_HOME", str(tmp_path / "home"))
+    argv = ["cpio", "-i", "--quiet", "--to-stdout", "-F", require_image().initrd, "bin/busybox"]
+    busybox = subprocess.run(argv, capture_output=True, check=True).stdout
+    files = [entry("busybox", busybox, mode=0o755), entry("server", SERVER), folder("srv", uid=70)]
+    return save_image(
+        tmp_path / "app.tar",
+        [files],
+        Entrypoint=["/busybox", "sh", "/server"],
+        Cmd=["81"],
+        ExposedPorts={"81/tcp": {}},
+        User="70",
+        WorkingDir="/srv",
+        StopSignal="SIGINT",
+    )
+
+
+async def page(address):
+    reader, writer = await asyncio.open_connection(*address)
+    writer.write(b"GET / HTTP/1.0\r\n\r\n")
+    reply = await asyncio.wait_for(reader.read(), 120)
+    writer.close()
+    return reply.partition(b"\r\n\r\n")[2].decode()
+
+
+async def test_program_runs_as_given_stops_cleanly_and_fails_with_its_output(image):
+    async with Lab(topology=TOPOLOGY) as lab:
+        with pytest.raises(Refused, match="needs a disk of"):
+            await lab.create_vm("app", container_image=image, disk="8MiB")
+        assert not (await lab.state()).vms
+        with socket.socket() as of_host:  # as a server on all addresses would, but without clients
+            of_host.bind(("", 0))
+            port = of_host.getsockname()[1]
+            await lab.create_vm(
+                "app",
+                "128MiB",
+                container_image=image,
+                env={"TEXT": TEXT},
+                command=shlex.join([str(port), TEXT]),
+                ports=[port],
+                disk="512MiB",
+                resource={"RestartAction": 0},
+            )
+            assert await page(await lab.wait_for_port("app", port)) == f"70|/srv|{TEXT}|{TEXT}|"
+        free_mib = (await lab.ssh("app", "df -m /data")).stdout.split()[-3]
+        assert int(free_mib) > 450
+        assert "serving" in dict(sections(lab))["console of app"]
+
+        await lab.run("vm", "shut-down", "app")
+        await lab.run("vm", "start", "app", no_wait=True)
+
+        seen = await lab.expect(lambda now: now.vms["app"].state == "Failed", within_s=240)
+        assert "status 3" in seen.vms["app"].reason
+        assert "stopped by INT" in seen.vms["app"].reason
+
+
+@needs_rights
+async def test_vms_of_a_topology_are_reached_on_netns_and_by_name(image):
+    vms = f"""vms:
+      App_1: {{memory: 128MiB, container_image: {image}, env: [TEXT=hello]}}
+      client: {{memory: 128MiB, guest: linux}}
+    """
+    async with Lab(topology=TOPOLOGY + vms, fabric="netns") as lab:
+        assert await page(await lab.wait_for_port("App_1", 81)) == "70|/srv|hello||"
+        assert (await lab.ssh("client", "wget -qO- http://app_1:81/")).stdout == "70|/srv|hello||"

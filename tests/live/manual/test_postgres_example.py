@@ -1,0 +1,78 @@
+"""The example project passes, with an image of this machine's PostgreSQL in place of its own."""
+
+import os
+import re
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from linux_image.containers.io.convert import VARIABLE
+from tests.support.container_images import entry, folder, save_image
+from tests.support.needs import needs_linux_guest, needs_program
+from tests.support.unprivileged import unprivileged
+
+EXAMPLE = Path(__file__).parents[3] / "docs/examples/postgres"
+UID = 999
+
+pytestmark = [
+    needs_linux_guest,
+    needs_program("debugfs", "e2fsprogs"),
+    needs_program("pg_ctlcluster", "postgresql"),
+]
+
+
+def entries_of(root, name, **fields):
+    for path in (root, *sorted(root.rglob("*"))):
+        inside = f"{name}/{path.relative_to(root)}".removesuffix("/.")
+        if path.is_dir():
+            yield folder(inside, **fields)
+        else:
+            yield entry(inside, path.read_bytes(), **fields)
+
+
+@pytest.fixture(scope="module")
+def project(tmp_path_factory):
+    home = tmp_path_factory.mktemp("postgres")
+    version = max(Path("/usr/lib/postgresql").glob("*/bin/postgres")).parents[1]
+    server = version / "bin/postgres"
+    data = home / "data"
+    initdb = [version / "bin/initdb", "--no-sync", "--no-locale", "-U", "postgres", data]
+    subprocess.run([*unprivileged(home), *initdb], cwd=home, check=True)
+    (data / "postgresql.conf").write_text("listen_addresses = '*'\nunix_socket_directories = ''\n")
+    (data / "pg_hba.conf").write_text("host all all all trust\n")
+    libraries = re.findall(r"/\S+", subprocess.check_output(["ldd", server], text=True))
+    zones = Path("/usr/share/postgresql", version.name, "timezonesets")
+    files = [
+        *(entry(path, Path(path).read_bytes(), mode=0o755) for path in (str(server), *libraries)),
+        *entries_of(zones, zones),
+        *entries_of(data, "data", uid=UID, mode=0o700),
+        folder(f"{version}/lib"),
+    ]
+    copy = shutil.copytree(EXAMPLE, home / "project")
+    save_image(
+        copy / "postgres.tar",
+        [files],
+        Cmd=["postgres"],
+        Env=[f"PATH={server.parent}", "PGDATA=/data"],
+        ExposedPorts={"5432/tcp": {}},
+        User=str(UID),
+    )
+    return copy
+
+
+@pytest.mark.parametrize("name", ["every_acknowledged_row_survives", "rows_are_lost_without_fsync"])
+def test_example_passes(project, tmp_path, name):
+    done = subprocess.run(
+        [sys.executable, "-m", "pytest", "-q", "--basetemp", tmp_path / "pytest", "-k", name],
+        cwd=project,
+        env={**os.environ, "HVLAB_HOME": str(tmp_path / "home"), VARIABLE: str(project / "cache")},
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+
+    assert done.returncode == 0, done.stdout + done.stderr
+    assert "1 passed" in done.stdout
