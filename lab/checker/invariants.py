@@ -29,7 +29,7 @@ Rule = Callable[[Record], Iterable[Evidence]]
 
 @dataclass(frozen=True, slots=True)
 class Invariant:
-    """An invariant and its rule. One that `needs_quorum` is checked only until quorum is forced."""
+    """An invariant and its rule. Forcing quorum can break one that `needs_quorum`."""
 
     id: str
     title: str
@@ -236,15 +236,20 @@ def check_record(record: Record) -> CheckResult:
 
 
 def _check_invariant(invariant: Invariant, record: Record, forced: View | None) -> Finding:
-    missing = ""
-    if forced is not None and invariant.needs_quorum:
-        record = record.before(forced.number)
-        missing = f"quorum was forced at line {forced.number}"
+    """Blame the cluster only for what happened before an operator forced quorum."""
+    whole = _apply_rule(invariant, record)
+    if forced is None or not invariant.needs_quorum or not whole.counterexamples:
+        return whole
+    missing = f"quorum was forced at line {forced.number}, and {whole.counterexamples[0].text}"
+    return replace(_apply_rule(invariant, record.before(forced.number)), missing=missing)
+
+
+def _apply_rule(invariant: Invariant, record: Record) -> Finding:
     try:
         evidence = tuple(_with_times(each, record) for each in invariant.rule(record))
     except NotCheckable as exc:
         return Finding(invariant, missing=str(exc))
-    return Finding(invariant, evidence, missing)
+    return Finding(invariant, evidence)
 
 
 def _with_times(evidence: Evidence, record: Record) -> Evidence:

@@ -82,6 +82,8 @@ def unchecked_parts(result: CheckResult) -> Iterator[str]:
     """
     ids: defaultdict[str, list[str]] = defaultdict(list)
     for finding in result.findings:
+        if finding.missing and finding.evidence:  # it was checked only until quorum was forced
+            ids[finding.missing].append(finding.invariant.id)
         for each in finding.evidence:
             if finding.invariant.is_safety and each.reason:
                 ids[f"{each.subject}, because {each.reason}"].append(finding.invariant.id)

@@ -206,11 +206,11 @@ def _with_verdict(result: ChaosResult, runner: ScheduleRunner) -> ChaosResult:
                 judged.inconclusive.append(f"{text}, but the machine was overloaded ({overload})")
             elif text not in judged.failures:
                 judged.failures.append(text)
-    # The record's check of I1 ends where quorum is forced, but the online check goes on.
+    # The record's check blames a second copy on whoever forced quorum. Here that was safe.
     was_forced = any(view.forced for view in record.lines_of(View))
     if was_forced and runner.checker.violation is not None:
         judged.failures.append(f"I1: {runner.checker.violation.text}")
-    elif report.inconclusive_reason and not was_forced:
+    elif report.inconclusive_reason:
         judged.inconclusive.append(report.inconclusive_reason)
     ineffective = judged.activities.ineffective.items()
     return replace(

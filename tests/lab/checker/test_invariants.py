@@ -157,6 +157,15 @@ def test_every_invariant_has_test_records_or_is_declared_uncheckable() -> None:
     assert lacking >= NEVER
 
 
+def test_single_copy_is_checked_after_forced_quorum() -> None:
+    forced = view(9.0, 2, ["node2"], forced=True)
+    in_turn = [*runs("node1", 1.0, 5.0), *runs("node2", 10.0, 30.0, epoch=2)]
+
+    (first, *_) = check_record(record(*WHOLE, forced, *in_turn)).findings
+
+    assert first.verdict is Verdict.KEPT
+
+
 def test_double_run_after_forced_quorum_is_not_checked() -> None:
     forced = view(9.0, 2, ["node2"], forced=True)
     twice = [*runs("node1", 1.0, 30.0), *runs("node2", 10.0, 30.0, epoch=2)]
