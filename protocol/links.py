@@ -4,7 +4,7 @@ A lab passes them to the coordinator, which shows them and estimates migrations 
 """
 
 from dataclasses import dataclass
-from typing import TypedDict
+from typing import NotRequired, TypedDict
 
 from protocol.units import exact_bit_rate
 
@@ -86,6 +86,8 @@ class Traffic(TypedDict):
 
     classes: dict[str, dict[str, int]] | None
     reason: str
+    faults: NotRequired[list[str]]
+    """The link faults on the network, if the lab is on this machine."""
 
 
 NO_LOCAL_LAB = Traffic(

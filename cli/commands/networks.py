@@ -32,7 +32,7 @@ async def list_all(session: Session) -> int:
 async def show(session: Session, name: Name) -> int:
     """Show a network's rate, delay and interfaces, and the bytes and drops of each traffic class.
 
-    Rates and delays are those of the topology, without injected faults.
+    Rates and delays are those of the topology. Injected link faults follow them.
     """
     row = await session.api.get(path("networks", name))
     traffic = await session.read_traffic(row["name"])

@@ -210,7 +210,7 @@ def network(row: Row) -> Renderables:
 
 
 def traffic_classes(row: Row, traffic: Traffic) -> Renderables:
-    parts: list[Any] = []
+    parts: list[Any] = [f"Link fault: {fault}." for fault in traffic.get("faults", ())]
     if rows := links.class_rows(row, traffic):
         name, *figures = rows[0]
         headings = (name, *(f">{figure}" for figure in figures))

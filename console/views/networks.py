@@ -73,6 +73,7 @@ def _traffic_classes(details: Data, traffic: Traffic) -> list[Section]:
     sections: list[Section] = []
     if rows := links.class_rows(details, traffic):
         sections.append(Table("Traffic classes", [key.title() for key in rows[0]], rows, row))
+    sections += [Note(MUTED, f"Link fault: {fault}.") for fault in traffic.get("faults", ())]
     if traffic["reason"]:
         sections.append(Note(MUTED, links.describe_missing_counters(traffic)))
     return sections

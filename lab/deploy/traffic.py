@@ -7,16 +7,23 @@ from dataclasses import asdict
 from cli.errors import CliError
 from lab.containers.shared_folder import ContainerStopped, ask_supervisor
 from lab.errors import LabError
+from lab.faults.wires.faults import describe_cut
 from lab.home import LabRecord
 from lab.net.fabric.layout import SUPERVISED
+from lab.net.netns.records import cuts
 from lab.net.traffic import ClassTraffic, container_traffic, read_class_traffic, totals_by_class
 from protocol.links import NO_LOCAL_LAB, Traffic
 
 
 def read_traffic(record: LabRecord | None, network: str) -> Traffic:
-    """Read the counters of a lab on this machine. Blocks."""
+    """Read the counters and the link faults of a lab on this machine. Blocks."""
     if record is None:
         return NO_LOCAL_LAB
+    faults = [describe_cut(cut) for cut in cuts(record.state_dir) if cut.network == network]
+    return {**_read_counters(record, network), "faults": faults}
+
+
+def _read_counters(record: LabRecord, network: str) -> Traffic:
     try:
         if record.fabric == SUPERVISED:
             classes = totals_by_class(_read_containers(record, network))

@@ -26,6 +26,7 @@ def test_links_counters_and_a_failed_interface_are_reported(tmp_path, failure_lo
         up(cli, tmp_path, TOPOLOGY)
         estimate = cli.run("estimate a --to node2 --policy downtime --window 100ms")
         cli.run("migrate a --to node2")
+        cli.run("fault slow node2 --network lan --rate 10Mbit/s")
         lan = cli.run("network show lan")
         csv = cli.run("network show csv")
         cli.run("fault cut node3 --network lan")
@@ -36,5 +37,7 @@ def test_links_counters_and_a_failed_interface_are_reported(tmp_path, failure_lo
     assert lan["links"]["default"]["delay_s"] == 0.001
     assert lan["traffic"]["classes"]["migration"]["sent_bytes"] == pytest.approx(4 << 20, rel=0.1)
     assert lan["traffic"]["classes"]["heartbeat"]["dropped_packets"] == 0
+    assert "limited to 10Mbit/s" in lan["traffic"]["faults"][0]
+    assert csv["traffic"]["faults"] == []
     assert csv["links"] is None
     assert csv["traffic"]["classes"] is None
