@@ -12,7 +12,7 @@ import typer
 from typer.core import TyperGroup
 
 from cli import docker_commands
-from cli.errors import UsageError
+from cli.errors import EXIT_FAILED, UsageError
 from cli.io.client import Client
 from cli.io.runner import LiveRunner, run
 from cli.paths import path
@@ -508,6 +508,8 @@ def _heal_within(
         **more,
     }
     print_result(record, data, "\n".join(lines), as_json)
+    if remaining and not had_fault:
+        raise typer.Exit(EXIT_FAILED)
 
 
 @fault.command(
