@@ -32,13 +32,18 @@ COMPILE := $(VENV)/bin/python -W ignore -m compileall -qq -j 0
 # The last worker runs simulations, while the live tests of the others wait.
 PYTEST := PYTHONDONTWRITEBYTECODE= $(VENV)/bin/python -m pytest -q --dist loadfile --no-loadscope-reorder --max-worker-restart=0
 
-.PHONY: help bytecode setup setup-extended demo demo-linux test test-extended test-all test-pythons test-fast check check-types docs sim chaos chaos-storage explore fuzz bench \
+.PHONY: help help-all bytecode setup setup-extended demo demo-linux test test-extended test-all test-pythons test-fast check check-types docs sim chaos chaos-storage explore fuzz bench \
 	traces trace-accuracy bench-setup linux-faults linux-migrations console-commands help-examples install-test links model mutants rehearsal-runs rehearse-mutants soak clean compose-up compose-demo compose-test compose-down
 
 ##@ Get started
 
-help: ## show this list
+USER_TARGETS := demo|demo-linux|setup|test|bench|compose-up|compose-demo|compose-down|clean|help-all
+
+help: ## list the main targets
 	@echo "hvlab: a failover cluster with live migration. Targets:"
+	@awk -F ':.*## ' '/^($(USER_TARGETS)):.*## / {printf "  %-18s%s\n", $$1, $$2}' Makefile
+
+help-all: ## list all targets, with those for developing hvlab
 	@awk -F ':.*## ' '/^##@ / {printf "\n%s\n", substr($$0, 5)} \
 		/^[a-z-]+:.*## / {printf "  %-18s%s\n", $$1, $$2}' Makefile
 

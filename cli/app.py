@@ -39,7 +39,9 @@ COMMAND_MODULES: Mapping[str, Sequence[str]] = {
 """Each command module and the top-level commands that it defines."""
 
 SUBJECTS: Mapping[str, Sequence[str]] = {
-    "Get started": ("demo", "rehearse", "up", "status", "console", "down"),
+    "Run a lab": ("demo", "up", "status", "console", "down"),
+    "Test failures": ("fault", "play", "chaos"),
+    "Run benchmarks": ("bench", "experiment", "compare"),
     "VMs and live migration": (
         "vm",
         "vhd",
@@ -55,11 +57,8 @@ SUBJECTS: Mapping[str, Sequence[str]] = {
         *("affinity", "group-set", "events", "validate", "sconfig"),
     ),
     "Storage and networks": ("disk", "csv", "job", "iso", "network", "switch"),
-    "Automation": ("shell", "calls", "inventory", "batch", "token"),
-    "Faults and testing": (
-        *("fault", "power", "play", "incident", "whatif"),
-        *("chaos", "sim", "record", "check", "bench", "experiment", "compare", "trace"),
-    ),
+    "Scripts and automation": ("rehearse", "shell", "calls", "inventory", "batch", "token"),
+    "More testing tools": ("power", "incident", "whatif", "sim", "record", "check", "trace"),
     "Labs and this machine": (
         *("list", "logs", "topology", "hosts", "secret"),
         *("schema", "image", "doctor", "completion"),
@@ -112,9 +111,10 @@ def build(command: str = "", modules: Mapping[str, Sequence[str]] = COMMAND_MODU
     """
     app = typer.Typer(
         name="hvlab",
-        help="Run a Hyper-V failover cluster with live migration on this machine, inject faults, "
-        "and measure the results. To start, try hvlab demo, hvlab rehearse example or hvlab up "
-        "sample.",
+        help="A Hyper-V failover cluster with live migration to run, break and measure.\n\n"
+        "Run a lab: docker compose up in a clone's compose/, or hvlab up sample.\n\n"
+        "Test failures: with pytest's lab fixture, or by hand with hvlab fault.\n\n"
+        "Run a benchmark: hvlab bench guide, or your own with hvlab experiment.",
         cls=CommandsBySubject,
         context_settings={"help_option_names": ["--help", "-h"]},
         no_args_is_help=True,

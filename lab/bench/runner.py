@@ -66,7 +66,7 @@ def select_benchmarks(names: Sequence[str]) -> list[str]:
     known = {part.value for part in Part} | set(comparisons.NAMES)
     for name in names:
         if name not in known:
-            raise typer.BadParameter(f"unknown benchmark {name!r}: see hvlab bench --list")
+            raise typer.BadParameter(f"unknown benchmark {name!r}: see hvlab bench --list-all")
     return list(dict.fromkeys(names)) or [*(part.value for part in Part), "marking"]
 
 
@@ -79,16 +79,19 @@ def parse_goals(only: str) -> list[str]:
     return rows
 
 
-def show_list() -> None:
-    """Print the benchmarks for users, and then those for tuning hvlab."""
+def show_list(*, with_tuning: bool = False) -> None:
+    """Print the benchmarks for users, and on request those for tuning hvlab."""
     rows = _listed_rows()
     for_users = {name: rows.pop(name) for name in FOR_USERS}
     experiments = "To ask a question of your own, see hvlab experiment --help."
     times = "Times are rough, for the default options on two processors."
     console = _console()
-    console.print(_listing("Benchmarks of a cluster", for_users, caption=experiments))
-    console.print()
-    console.print(_listing("Benchmarks for tuning hvlab", rows, caption=times))
+    console.print(_listing("Benchmarks of a cluster", for_users, caption=times))
+    if with_tuning:
+        console.print(_listing("Benchmarks for tuning hvlab", rows, caption=times))
+    else:
+        console.print(f"hvlab bench --list-all adds {len(rows)} benchmarks for tuning hvlab.")
+    console.print(experiments)
 
 
 def _console() -> rich.console.Console:

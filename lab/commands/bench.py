@@ -28,7 +28,10 @@ def bench(
         typer.Option(metavar="SIZE", help="VM memory size, such as 512MiB or 1GiB; not for guide."),
     ] = "1GiB",
     listed: Annotated[
-        bool, typer.Option("--list", help="List what each measures and needs, and its time.")
+        bool, typer.Option("--list", help="List the main benchmarks, their needs and times.")
+    ] = False,
+    all_listed: Annotated[
+        bool, typer.Option("--list-all", help="Also list those for tuning hvlab.")
     ] = False,
     html_file: Annotated[
         Path | None,
@@ -62,8 +65,8 @@ def bench(
     lab = choose_lab(fabric, name, api, rootless=rootless)
     from lab.bench import runner  # deferred: slow to import
 
-    if listed:
-        runner.show_list()
+    if listed or all_listed:
+        runner.show_list(with_tuning=all_listed)
         return
     runner.run(
         names or [], rounds, memory, html_file, json_file, as_json=as_json, only=only, lab=lab

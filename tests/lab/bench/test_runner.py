@@ -46,6 +46,9 @@ def test_default_files_replace_no_earlier_result(tmp_path):
 
 def test_list_has_the_benchmarks_for_users_first(capsys):
     show_list()
+    assert " page-path " not in capsys.readouterr().out
+
+    show_list(with_tuning=True)
 
     for_users, _, for_tuning = capsys.readouterr().out.partition("for tuning hvlab")
     assert " failover " in for_users
