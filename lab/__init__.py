@@ -5,6 +5,7 @@ Start at `__main__.py`, which adds the lab's commands to those of `cli`.
 * Running: `topology/` parses the description of a lab, such as those in `topologies/`. `deploy/`
   starts it with `process/` on the networks of `net/`, `containers/` does so in Docker, and `hosts/`
   across machines. `winrm/` and `console_host/` give access to it, and `demo/` is a tour.
+  `oci/` makes a VM's disk from a container image.
 * Breaking: `faults/` breaks a running lab. `scenarios/` plays scripts of faults, such as those in
   `incidents/`, and `chaos/` draws them at random. Both also run in `simulation/`.
 * Checking: `rehearsal/` checks a user's script, `whatif/` a cluster's design, and `selftest/` hvlab

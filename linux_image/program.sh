@@ -1,6 +1,6 @@
 #!/bin/sh
 # Runs a container image's program from the first disk, and powers off when it has exited.
-# See linux_image/containers/runtime.py.
+# See linux_image/runtime.py.
 
 # The disk may be larger than the image, or have been extended since the last boot.
 grow_file_system() {

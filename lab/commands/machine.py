@@ -115,8 +115,8 @@ def convert(
     The first VM with that image does this by itself. The folder is in $HVLAB_CONTAINER_IMAGES, or
     else in your cache. It may be deleted once the VMs have been created.
     """
-    from linux_image.containers.io.convert import convert as convert_image
-    from linux_image.containers.tree import BadImage
+    from lab.oci.convert import convert as convert_image
+    from lab.oci.tree import BadImage
 
     try:
         with interrupt_on_termination():

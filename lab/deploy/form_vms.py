@@ -117,7 +117,7 @@ async def create_vms(
 
 
 def _convert_image(vm: str, image: str, note: Callable[[str], None]) -> str:
-    from linux_image.containers.io.convert import convert  # deferred: few labs need it
+    from lab.oci.convert import convert  # deferred: few labs need it
 
     try:
         return str(convert(image, note))

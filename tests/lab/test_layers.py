@@ -8,6 +8,7 @@ LAYERS = (
         "errors",
         "polling",
         "process",
+    "oci",
         "home",
         "topologies",
         "incidents",

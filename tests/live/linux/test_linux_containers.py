@@ -9,7 +9,7 @@ import pytest
 
 from hvlab import Lab, Refused
 from hvlab._failure_report import sections
-from linux_image.containers.io.convert import VARIABLE
+from lab.oci.convert import VARIABLE
 from linux_image.io.cache import require_image
 from tests.live.wires import needs_rights
 from tests.support.container_images import entry, folder, save_image

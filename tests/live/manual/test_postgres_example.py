@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from linux_image.containers.io.convert import VARIABLE
+from lab.oci.convert import VARIABLE
 from tests.support.container_images import entry, folder, save_image
 from tests.support.needs import needs_linux_guest, needs_program
 from tests.support.unprivileged import unprivileged

@@ -32,6 +32,8 @@ def test_links_counters_and_a_failed_interface_are_reported(tmp_path, failure_lo
         cli.run("fault cut node3 --network lan")
         failed = {"node3": "Failed"}
         cli.until("status", lambda status: status["networks"][1]["failed_interfaces"] == failed)
+        cli.run("fault pause node1")
+        not_healed, _ = cli.ask("fault heal node1 --network csv")
 
     assert estimate["wire_bytes_per_s"]["likely"] == pytest.approx(9.56e6, rel=0.01)
     assert lan["links"]["default"]["delay_s"] == 0.001
@@ -39,5 +41,6 @@ def test_links_counters_and_a_failed_interface_are_reported(tmp_path, failure_lo
     assert lan["traffic"]["classes"]["heartbeat"]["dropped_packets"] == 0
     assert "limited to 10Mbit/s" in lan["traffic"]["faults"][0]
     assert csv["traffic"]["faults"] == []
+    assert not_healed == 1
     assert csv["links"] is None
     assert csv["traffic"]["classes"] is None

@@ -3,8 +3,8 @@
 import os
 
 from agent.vm.qemu.io.device import Device, DeviceContext
-from linux_image.containers.runtime import runtime_config
 from linux_image.io.cache import require_image
+from linux_image.runtime import runtime_config
 from protocol.errors import Refused
 from protocol.io.kernel import memfd_create
 from protocol.vm_switch import host_label

@@ -43,7 +43,7 @@ from agent.vm.qemu.io.monitor import Event, MonitorClosed, Request
 from agent.vm.qemu.io.process import QemuProcess
 from agent.vm.qemu.io.state_transfer import StateTransfer
 from agent.vm.throttle import CpuThrottle
-from linux_image.containers.runtime import EXIT_RECORD, read_exit
+from linux_image.runtime import EXIT_RECORD, read_exit
 from protocol.errors import ClusterError, Refused
 from protocol.io.clock import WallClockWatch
 from protocol.io.realtime import THIS_THREAD, BoostPriority, boost, unboost

@@ -2,7 +2,7 @@
 
 import pytest
 
-from linux_image.containers.tree import IMPLIED_FOLDER, BadImage, Tree
+from lab.oci.tree import IMPLIED_FOLDER, BadImage, Tree
 
 
 def tree_of(*layers):

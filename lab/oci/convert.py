@@ -14,11 +14,11 @@ from functools import partial
 from pathlib import Path
 from typing import IO
 
-from linux_image.containers.config import describe
-from linux_image.containers.io.archive import DAMAGE, SAVE_AGAIN, Archive, SavedImage, decompressed
-from linux_image.containers.io.ext4 import write_file_system
-from linux_image.containers.io.layers import CHUNK_BYTES, IMAGE_BYTES_MAX, UnpackedLayers
-from linux_image.containers.tree import BadImage
+from lab.oci.archive import DAMAGE, SAVE_AGAIN, Archive, SavedImage, decompressed
+from lab.oci.config import describe
+from lab.oci.ext4 import write_file_system
+from lab.oci.layers import CHUNK_BYTES, IMAGE_BYTES_MAX, UnpackedLayers
+from lab.oci.tree import BadImage
 from linux_image.io.cache import Note, print_note
 from protocol.container_image import DESCRIPTION_FILE, DISK_FILE, ContainerImage
 from protocol.io.user_cache import NoCache, cache_folder, locked

@@ -2,7 +2,7 @@
 
 import pytest
 
-from linux_image.containers.config import Execution, describe
+from lab.oci.config import Execution, describe
 from protocol.container_image import PROGRAM_BYTES_MAX, parse_command, parse_environment
 from protocol.errors import Refused
 

@@ -12,9 +12,9 @@ import subprocess
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
+from lab.oci.layers import UnpackedLayers
+from lab.oci.tree import IMPLIED_FOLDER, Attributes, BadImage, Tree
 from linux_image import recipe
-from linux_image.containers.io.layers import UnpackedLayers
-from linux_image.containers.tree import IMPLIED_FOLDER, Attributes, BadImage, Tree
 
 INSTALL = "install the package e2fsprogs"
 FREE_BYTES = 256 << 20

@@ -9,9 +9,9 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import IO
 
-from linux_image.containers.config import ID_MAX
-from linux_image.containers.io.archive import decompressed
-from linux_image.containers.tree import Attributes, BadImage, Tree
+from lab.oci.archive import decompressed
+from lab.oci.config import ID_MAX
+from lab.oci.tree import Attributes, BadImage, Tree
 from protocol.units import exact_size
 
 IMAGE_BYTES_MAX = 32 << 30

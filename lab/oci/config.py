@@ -5,7 +5,7 @@ import signal
 
 from pydantic import BaseModel, Field
 
-from linux_image.containers.tree import BadImage
+from lab.oci.tree import BadImage
 from protocol.container_image import ContainerImage, Program
 
 DEFAULT_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"

@@ -17,8 +17,8 @@ from typing import IO, Any
 import zstandard
 from pydantic import BaseModel, Field, TypeAdapter, ValidationError
 
-from linux_image.containers.config import PLATFORM, ImageConfig
-from linux_image.containers.tree import BadImage
+from lab.oci.config import PLATFORM, ImageConfig
+from lab.oci.tree import BadImage
 
 SAVE_AGAIN = "write it again with docker save -o FILE IMAGE"
 DAMAGE = (

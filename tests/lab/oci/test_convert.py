@@ -7,10 +7,10 @@ import subprocess
 import pytest
 import zstandard
 
-from linux_image.containers.io import layers
-from linux_image.containers.io.convert import VARIABLE, convert
-from linux_image.containers.io.ext4 import find_tool
-from linux_image.containers.tree import BadImage
+from lab.oci import layers
+from lab.oci.convert import VARIABLE, convert
+from lab.oci.ext4 import find_tool
+from lab.oci.tree import BadImage
 from tests.support.container_images import entry, folder, hard_link, save_image, symlink, tar_of
 from tests.support.needs import needs_program
 

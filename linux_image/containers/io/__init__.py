@@ -1,1 +1,0 @@
-"""Reads saved container images, and writes their disks."""
