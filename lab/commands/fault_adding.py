@@ -74,7 +74,8 @@ def summarize(chosen: "ArmedFault") -> Added:
     from lab.faults.network import LinkFault  # deferred: slow to import
     from lab.faults.programs import ProcessFault
     from lab.faults.storage import CutSan
-    from lab.faults.wires.faults import describe_cut, rate_warnings
+    from lab.faults.wires.faults import rate_warnings
+    from lab.net.netns.cuts import describe_cut
 
     added = Added(id=chosen.id, target=",".join(chosen.victims), pids=[], closed=0, rules=[])
     for fault in chosen.faults:

@@ -453,7 +453,7 @@ def link_fault(
 
 def heal_host(target: str, options: Options, name: str | None, as_json: bool) -> None:
     from lab.faults.scope import HealScope  # deferred: slow to import
-    from lab.faults.wires.faults import describe_cut
+    from lab.net.netns.cuts import describe_cut
 
     if options.keys() <= {"network"}:
         refuse_in_container("heal", target, options.get("network"), storage=False)
@@ -482,8 +482,9 @@ def _heal_within(
 ) -> None:
     """Heal the scope, and call it healed only if no fault affects it any more."""
     from lab.faults.active import ActiveFaults  # deferred: slow to import
-    from lab.faults.wires.faults import cuts_as_data, describe_cut
+    from lab.faults.wires.faults import cuts_as_data
     from lab.net.netns import records
+    from lab.net.netns.cuts import describe_cut
 
     active = ActiveFaults(record)
     had_fault, remaining = run(active.heal_within(scope))

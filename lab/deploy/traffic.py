@@ -7,9 +7,9 @@ from dataclasses import asdict
 from cli.errors import CliError
 from lab.containers.shared_folder import ContainerStopped, ask_supervisor
 from lab.errors import LabError
-from lab.faults.wires.faults import describe_cut
 from lab.home import LabRecord
 from lab.net.fabric.layout import SUPERVISED
+from lab.net.netns.cuts import describe_cut
 from lab.net.netns.records import cuts
 from lab.net.traffic import ClassTraffic, container_traffic, read_class_traffic, totals_by_class
 from protocol.links import NO_LOCAL_LAB, Traffic

@@ -242,16 +242,5 @@ def _lock_path(record: LabRecord) -> Path:
     return record.state_dir / "cuts.lock"
 
 
-def describe_cut(cut: Cut) -> str:
-    """Describe a cut, as in `node1 to all hosts on migration, class heartbeat`."""
-    direction = {"both": "with", "out": "to", "in": "from"}[cut.way]
-    scope = (f", class {cut.kind}" if cut.kind else "") + (f", port {cut.port}" if cut.port else "")
-    share = "" if cut.share >= 1.0 else f", {cut.share * 100:g}% of packets"
-    rate = f", limited to {exact_bit_rate(cut.rate_bytes_per_s)}" if cut.rate_bytes_per_s else ""
-    delay = f", delayed by {cut.delay_s * 1000:g} ms" if cut.delay_s else ""
-    where = f"{cut.host} {direction} {cut.peer or 'all hosts'} on {cut.network}"
-    return f"{where}{scope}{share}{rate}{delay}"
-
-
 def cuts_as_data(active: tuple[Cut, ...]) -> list[dict[str, object]]:
     return [asdict(cut) for cut in active]

@@ -10,6 +10,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any, Literal
 
 from lab.net.fabric.layout import Ports
+from protocol.units import exact_bit_rate
 
 Direction = Literal["both", "out", "in"]
 PortLookup = Callable[[str, str], str]
@@ -179,3 +180,14 @@ def _at_either_end(transport: int, port: int) -> Iterator[Rule]:
     """A heartbeat has the port at both ends. It must match once, or its loss would be doubled."""
     yield Rule(transport=transport, source_port=port)
     yield Rule(transport=transport, target_port=port, except_sources=(port,))
+
+
+def describe_cut(cut: Cut) -> str:
+    """Describe a cut, as in `node1 to all hosts on migration, class heartbeat`."""
+    direction = {"both": "with", "out": "to", "in": "from"}[cut.way]
+    scope = (f", class {cut.kind}" if cut.kind else "") + (f", port {cut.port}" if cut.port else "")
+    share = "" if cut.share >= 1.0 else f", {cut.share * 100:g}% of packets"
+    rate = f", limited to {exact_bit_rate(cut.rate_bytes_per_s)}" if cut.rate_bytes_per_s else ""
+    delay = f", delayed by {cut.delay_s * 1000:g} ms" if cut.delay_s else ""
+    where = f"{cut.host} {direction} {cut.peer or 'all hosts'} on {cut.network}"
+    return f"{where}{scope}{share}{rate}{delay}"
