@@ -5,7 +5,7 @@ where no supervisor can do it, the console and `hvlab fault` show what to type o
 """
 
 import shlex
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
 from cli.errors import CliError
@@ -57,9 +57,16 @@ class ComposeAddresses:
     name: str | None = None
     host: str | None = None
 
-    def rows(self) -> list[list[str]]:
+    def rows(self, ports: Iterable[str] = ()) -> list[list[str]]:
+        """`ports` has the names of a Linux guest's ports. Its own are numbers."""
         if self.name is None:
             return [["from containers", "no container of its name runs: see compose/README.md"]]
+        if own := [port for port in ports if port.isdecimal()]:
+            lookups = (compose_command(self.project, "port", self.name, port) for port in own)
+            return [
+                ["from containers", ", ".join(f"{self.name}:{port}" for port in own)],
+                ["from the host", ", ".join(f"$({command})" for command in lookups)],
+            ]
         lookup = compose_command(self.project, "port", self.name, str(HTTP_PORT))
         host = self.host or f"$({lookup})"
         return [["from containers", f"http://{self.name}/"], ["from the host", f"http://{host}/"]]

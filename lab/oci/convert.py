@@ -14,6 +14,7 @@ from functools import partial
 from pathlib import Path
 from typing import IO
 
+from cli.docker_commands import FOLDER_VARIABLE
 from lab.oci.archive import DAMAGE, SAVE_AGAIN, Archive, SavedImage, decompressed
 from lab.oci.config import describe
 from lab.oci.ext4 import write_file_system
@@ -36,6 +37,8 @@ PROGRESS_INTERVAL_S = 2.0
 def images_folder() -> Path:
     if named := os.environ.get(VARIABLE):
         return Path(named).absolute()
+    if shared := os.environ.get(FOLDER_VARIABLE):  # in a Compose lab, every container has it
+        return Path(shared) / "container-images"
     return cache_folder(os.environ) / "container-images"
 
 
@@ -103,6 +106,8 @@ def _open(path: str) -> IO[bytes]:
             "there is no such file, and hvlab pulls no images: name the file that "
             f"docker save -o image.tar {image} writes"
         ) from None
+    except PermissionError:
+        raise BadImage("only its owner may read it: run chmod a+r on it") from None
     except OSError as error:
         raise BadImage(f"{error.strerror}: name a readable file of docker save") from None
 

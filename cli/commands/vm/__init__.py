@@ -401,7 +401,7 @@ async def show(session: Session, name: Name) -> int:
         session.show(row, lambda: [tables.vm(row)])
     else:
         data = {**row, "compose": asdict(addresses)}
-        session.show(data, lambda: [tables.vm(row, addresses.rows())])
+        session.show(data, lambda: [tables.vm(row, addresses.rows(row.get("ports", ())))])
     return EXIT_OK
 
 
