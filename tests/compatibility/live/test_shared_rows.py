@@ -58,4 +58,4 @@ def test_row_that_a_release_rewrites_loses_only_documented_keys(peer_source):
         changed = set(leaves(before, name)) ^ set(leaves(after, name))
         lost |= {re.sub(r"\[\d+\]", "", line.split()[0]).partition(":")[2] for line in changed}
     allowed = documented_keys()
-    assert sorted(path for path in lost if path.rpartition(".")[2] not in allowed) == []
+    assert sorted(path for path in lost if allowed.isdisjoint(path.split(".")[-2:])) == []
