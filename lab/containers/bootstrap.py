@@ -120,7 +120,9 @@ async def _apply_changes(provisioner: Provisioner, applied: Applied, folder: Pat
         with contextlib.suppress(CliError):
             if not await describe_pending(provisioner.api):
                 break
-    again = compose_command(compose_project(os.environ) or "hvlab", "restart", "console")
+    project = compose_project(os.environ) or "hvlab"
+    # `restart` would return before the changes are applied.
+    again = compose_command(project, "up", "--wait", "--force-recreate", "console")
     await Applier(provisioner, applied, partial(write_applied, folder), again).apply()
 
 

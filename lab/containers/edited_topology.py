@@ -7,6 +7,7 @@ has changed. A valid edit changes the image, for which Compose starts the lab ag
 The Compose file has the *original* topology, from which it was generated.
 """
 
+import contextlib
 import hashlib
 import os
 import re
@@ -23,7 +24,9 @@ from lab.containers.complete_file import (
     with_moved_subnets,
 )
 from lab.containers.compose_yaml import Document
+from lab.deploy.applied import read_applied
 from lab.errors import LabError
+from lab.topology.changes import Kind, compare, settings_of
 from lab.topology.marked_yaml import FILE_BYTES_MAX
 from lab.topology.topology import (
     VM_FILE_KEYS,
@@ -78,6 +81,32 @@ def topology_to_start(
     if kept.exists():
         text = kept.read_text(encoding="utf-8")
     return with_moved_subnets(parse_topology(text, name), environ)
+
+
+def without_fixed_changes(wanted: Topology, lab_folder: Path) -> tuple[Topology, list[str]]:
+    """Keep the stored sections of which an existing lab cannot follow a change.
+
+    The build cannot refuse those, since it does not know whether the lab exists. Return the
+    topology to run, and a sentence for each change that it lacks.
+    """
+    path = lab_folder / "topology.yaml"
+    if not path.exists():
+        return wanted, []
+    stored = parse_topology(path.read_text(encoding="utf-8"), str(path))
+    applied = read_applied(lab_folder)
+    changes = compare(applied.settings if applied else settings_of(stored), settings_of(wanted))
+    topology = wanted
+    for section in dict.fromkeys(change.path[0] for change in changes if change.kind is Kind.FIXED):
+        with contextlib.suppress(LabError):  # the rest of the file needs the change
+            reverted = topology.model_copy(update={section: getattr(stored, section)})
+            candidate = parse_topology(dump_topology(reverted))
+            if not _container_changes(candidate, wanted):
+                topology = candidate
+    return topology, [
+        f"{change}: an existing lab cannot follow all edits of {change.path[0]}. Undo them, or "
+        "start a new lab"
+        for change in compare(settings_of(topology), settings_of(wanted))
+    ]
 
 
 def _stored_name(environ: Mapping[str, str]) -> str:

@@ -4,6 +4,7 @@ A container that has started waits until the VMs that should run do. After that 
 count: Compose does not wait for a container that turns unhealthy, but fails.
 """
 
+import contextlib
 import math
 import time
 from collections.abc import Callable
@@ -11,7 +12,7 @@ from pathlib import Path
 
 from cli.errors import CliError
 from cli.io.client import Client
-from lab.containers.shared_folder import FOLDER
+from lab.containers.shared_folder import FOLDER, HELD_BACK
 from lab.deploy.applied import not_applied
 from lab.deploy.recovery import Pending, read_pending
 from lab.polling import Poll
@@ -49,6 +50,8 @@ async def until_ready(api: Client, log: Callable[[str], None], folder: Path = FO
             missing = f"the coordinator: {str(error).rstrip('.')}"
         if not missing:
             problems = not_applied(folder)
+            with contextlib.suppress(FileNotFoundError):
+                problems += (folder / HELD_BACK).read_text(encoding="utf-8").splitlines()
             for problem in problems:
                 log(f"Not applied: {problem}.")
             log("The lab runs, but differs from its topology." if problems else "The lab is ready.")

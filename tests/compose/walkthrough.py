@@ -4,12 +4,15 @@ import http.cookiejar
 import os
 import re
 import shutil
+import sys
+import tempfile
 import urllib.error
 import urllib.request
 from collections.abc import Sequence
 from pathlib import Path
 
 from cli.io.client import Client
+from hvlab._paths import child_environment
 from lab.containers.demo import hvlab, run_demo
 from lab.containers.docker import (
     profile_files,
@@ -62,6 +65,7 @@ class Walkthrough:
             clients.check_linux_guest(project)
         await run_demo(api_urls(), self._note)
         await self._check_faults()
+        self._check_experiment()
         kept = await self._check_restart(url)
         await self._check_legacy_compose(kept)
 
@@ -126,6 +130,16 @@ class Walkthrough:
         await wait_for("Up")
         await self._expect_vms([row["name"] for row in await api.vms()])
         self._note(f"hvlab fault isolated and killed {node}, and healed both")
+
+    def _check_experiment(self) -> None:
+        with tempfile.TemporaryDirectory() as name:
+            file = Path(name, "link.yaml")
+            file.write_text("{fixed: {memory: 8MiB, link: 250Mbit/s}, repeats: 1, warmup: 0}")
+            options = ("--api", api_urls(), "--output", f"{name}/results")
+            argv = [sys.executable, "-m", "lab", "experiment", str(file), *options]
+            run_command(argv, env=child_environment())
+            expect("a report on the host", Path(name, "results/report.html").exists(), True)
+        self._note("the host's experiment changes a link of the lab")
 
     def _check_access(self, url: str) -> None:
         expect("the console's answer", _http_status(url), 200)

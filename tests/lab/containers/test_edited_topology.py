@@ -8,7 +8,8 @@ import yaml
 
 from hvlab._paths import ROOT
 from lab.containers.complete_file import compose_text
-from lab.containers.edited_topology import store_in_image, topology_to_start
+from lab.containers.edited_topology import store_in_image, topology_to_start, without_fixed_changes
+from lab.deploy.applied import replace_topology
 from lab.errors import LabError
 from lab.topology.topology import load_topology
 
@@ -94,6 +95,21 @@ def test_image_of_another_build_undoes_no_edit(checkout):
 
     assert checkout.start() == edited
     assert "topology.yaml was not read" in checkout.warnings[0]
+
+
+@pytest.mark.parametrize(
+    "edit", [("name: containers", "name: other"), ("size: 1GiB", "size: 2GiB")]
+)
+def test_existing_lab_starts_without_the_changes_that_it_cannot_follow(checkout, edit):
+    replace_topology(checkout.folder, load_topology(checkout.file))
+    checkout.edit(*SLOWER)
+    possible = load_topology(checkout.file)
+    checkout.edit(*edit)
+
+    topology, (problem,) = without_fixed_changes(load_topology(checkout.file), checkout.folder)
+
+    assert topology == possible
+    assert edit[1].split()[-1] in problem
 
 
 def test_relative_paths_stay_those_of_the_host(checkout):

@@ -5,6 +5,7 @@ import stat
 import subprocess
 import sys
 from collections.abc import AsyncIterator, Callable
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
@@ -22,7 +23,7 @@ from lab.deploy.supervisor import (
     stop_lab,
 )
 from lab.errors import LabError, LabExists, LabRunning, StartFailed, UnknownNode
-from lab.home import Home, LabRecord, locked
+from lab.home import Home, LabRecord, locked, update_record
 from lab.net.fabric.layout import Ports
 from lab.net.fabric.loopback import Loopback
 from lab.process.procfs import descendants, is_running
@@ -241,6 +242,15 @@ async def test_pause_stops_only_the_agent_or_the_whole_node(lab: LabRecord) -> N
 async def test_unknown_node_error_lists_the_known_nodes(lab: LabRecord) -> None:
     with pytest.raises(UnknownNode, match="no node 'node7': it has node1, node2"):
         signal_node(lab, "node7", signal.SIGSTOP, whole=False)
+
+
+async def test_restart_after_the_environment_has_moved_gives_the_remedy(lab: LabRecord) -> None:
+    await kill_node(lab, "node1")
+    nodes = tuple(replace(node, argv=("/moved/python", *node.argv[1:])) for node in lab.nodes)
+    update_record(lab, lambda now: replace(now, nodes=nodes))
+
+    with pytest.raises(LabError, match=r"/moved/python.*down --keep"):
+        await restart_node(lab, "node1")
 
 
 async def test_a_killed_node_restarts_as_a_new_process_in_its_old_folder(
