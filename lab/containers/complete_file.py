@@ -2,7 +2,7 @@
 
 import re
 import shlex
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from ipaddress import IPv4Network
 from pathlib import Path
@@ -44,6 +44,7 @@ from lab.net.fabric.layout import Layout
 from lab.net.netns.naming import OPERATORS
 from lab.topology.san import SAN
 from lab.topology.topology import Topology, dump_topology, parse_topology
+from protocol.errors import Refused
 from protocol.tokens import TOKEN_VARIABLE
 
 CONSOLE_MODULE = "lab.containers.console_service"
@@ -270,6 +271,24 @@ def _add_vm_proxies(
             "pid": SHARED_PIDS,
             "healthcheck": health_check_of(port_check(HTTP_PORT)),
         }
+        _publish(services[name], topology.vms[name].ports or ())
+
+
+def _publish(proxy: Document, ports: Iterable[int]) -> None:
+    proxy["ports"] += [f"127.0.0.1::{port}" for port in ports if port != HTTP_PORT]
+
+
+def _publish_exposed_ports(spec: Document, topology: Topology) -> None:
+    """Only the host can read the images, so this is no part of `complete_document`."""
+    for name, vm in topology.vms.items():
+        service = spec["services"].get(name, {})
+        if vm.container_image and vm.ports is None and service.get("command") == [PROXY_MODULE]:
+            from lab.oci.convert import exposed_ports  # deferred: few labs need it
+
+            try:
+                _publish(service, exposed_ports(vm.container_image))
+            except Refused as error:
+                raise LabError(f"VM {name}: {error.message}") from None
 
 
 def _spare_addresses(spec: Document, network: str) -> int:
@@ -304,6 +323,9 @@ def _console(topology: Topology, environment: Mapping[str, str]) -> Document:
     health_check = port_check(CONSOLE_PORT)
     spec = program_service(topology, CONSOLE, command, {}, health_check, {OPERATORS: address})
     spec["volumes"] += [f"{policy}:{policy}:ro" for policy in topology.policies]
+    for image in sorted({vm.container_image for vm in topology.vms.values() if vm.container_image}):
+        path = image.replace("$", "$$")
+        spec["volumes"].append({"type": "bind", "source": path, "target": path, "read_only": True})
     return {
         **spec,
         "working_dir": str(STATE),
@@ -354,6 +376,7 @@ def compose_text(
     else:
         return f"# Made by: {command}\n{dump_yaml(document(topology))}"
     spec = complete_document(topology, build_context, has_vm_proxies=True)
+    _publish_exposed_ports(spec, topology)
     file = Path(source)
     if build_context == ".." and _is_read_by_build(file):
         _follow_file(spec, topology, file.name)

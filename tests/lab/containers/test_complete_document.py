@@ -13,7 +13,8 @@ from lab.containers.complete_file import complete_document, compose_text, superv
 from lab.containers.compose_file import IMAGE, document
 from lab.containers.guests import guest_networks
 from lab.errors import LabError
-from lab.topology.topology import builtin, builtin_names, load_topology, parse_topology
+from lab.topology.topology import Vm, builtin, builtin_names, load_topology, parse_topology
+from tests.support.container_images import save_image
 
 SHIPPED = load_topology(ROOT / "compose/topology.yaml")
 VARIABLE = re.compile(r"\$\$|\$\{(\w+):-([^}]*)\}")
@@ -197,3 +198,16 @@ def test_only_serving_vms_with_a_free_host_name_get_a_container():
     services = interpolated(topology)["services"]
 
     assert list(services) == ["coordinator", "one", "console", "linux01", "lab_folder"]
+
+
+def test_container_image_is_mounted_and_its_ports_are_published(tmp_path):
+    image = str(save_image(tmp_path / "db.tar", [], ExposedPorts={"5432/tcp": {}}))
+    exposed = Vm(memory="256MiB", container_image=image)
+    declared = Vm(memory="256MiB", container_image=image, ports=[80, 81])
+
+    spec = interpolated(SHIPPED.model_copy(update={"vms": {"db": exposed, "app": declared}}))
+
+    assert "127.0.0.1::5432" in spec["services"]["db"]["ports"]
+    assert spec["services"]["app"]["ports"] == ["127.0.0.1::80", "127.0.0.1::81"]
+    mount = {"type": "bind", "source": image, "target": image, "read_only": True}
+    assert spec["services"]["console"]["volumes"].count(mount) == 1
