@@ -603,7 +603,7 @@ class VoteConfig:
     witness: Positional[Witness] | None = None
     witness_votes: int = 0
     forced: bool = False
-    """Quorum was forced: an operator confirmed that no other node runs.
+    """Quorum was forced, on the assumption that no other node runs.
 
     Only these votes count until more nodes return.
     """

@@ -30,7 +30,7 @@ def quorum(data: Row) -> Renderables:
         return ["No cluster has been formed, so there are no votes."]
     parts: list[Any] = [headline(data)]
     if data.get("forced"):
-        parts.append("FORCED: an operator confirmed that no other node is running.")
+        parts.append("FORCED: this is safe only if no other node is running.")
     if data.get("pending"):
         parts.append("A configuration change is written but not yet committed.")
     rows = [_node(node) for node in data["nodes"]]

@@ -134,7 +134,7 @@ def heading(data: Row) -> list[str]:
         holder = f" by {witness['holder']}" if witness.get("holder") else ""
         lines.append(f"Witness {witness['name']}: {witness['state']}{holder}")
     if quorum.get("forced"):
-        lines.append("Quorum is FORCED: an operator confirmed that no other node is running.")
+        lines.append("Quorum is FORCED: this is safe only if no other node is running.")
     leader_line = f"Leader: {text(data.get('leader'))} (term {text(data.get('term'))})"
     if not data.get("leader"):
         leader_line = f"No coordinator is the leader; the latest term is {text(data.get('term'))}"

@@ -316,9 +316,9 @@ def guests_paused_without_lease(node: NodeName, seconds: float) -> LogEntry:
 
 def quorum_forced(nodes: tuple[NodeName, ...]) -> LogEntry:
     text = (
-        f"The cluster was forced to run without quorum on {', '.join(nodes)}: an operator "
-        "confirmed that no other node is running anything. Changes made by the other nodes in "
-        "the meantime are lost."
+        f"The cluster was forced to run without quorum on {', '.join(nodes)}: this is safe only "
+        "if no other node is running anything. Changes made by the other nodes in the meantime "
+        "are lost."
     )
     return LogEntry(EventId.QUORUM_FORCED, "critical", text)
 

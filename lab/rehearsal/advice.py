@@ -72,8 +72,8 @@ ADVICE = {
         "`exit 1` if that does not hold."
     ),
     Cure.CORRECT_CALL: (
-        "This call fails without any fault, so correct it. If the lab lacks what it needs, supply "
-        "that with --setup or --topology."
+        "This line fails without any fault. Remove the cause that its error names, or catch the "
+        "error if you expect it."
     ),
     Cure.GO_ON: (
         "Go on with the others, then exit 1: catch the error of each VM or host, skip what depends "

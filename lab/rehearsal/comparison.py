@@ -9,6 +9,7 @@ from lab.rehearsal.faults.case import Case
 from lab.rehearsal.faults.restarts import was_restarted
 from lab.rehearsal.findings import Code, Cure, Harm
 from lab.rehearsal.losses import count_items, find_exported
+from lab.rehearsal.rotations import is_staged
 from lab.rehearsal.run import NODE_STOPS, Place, Run, is_about
 from lab.rehearsal.snapshot import Item
 from lab.rehearsal.stops import find_stops, vm_of
@@ -137,6 +138,7 @@ class Comparison:
         yield from self._wrong_nodes()
         yield from self._wrong_power_states()
         yield from self._wrong_items()
+        yield from self._stale_disks()
         for (owner, name), value in self._wrong_settings():
             expected = self.clean.after.settings[owner, name]
             text = f"{_label(name)} of {owner} is {value!r}, not {expected!r}"
@@ -259,12 +261,28 @@ class Comparison:
             return [item for item in run.new_items if run.is_older_export(item) == is_older]
 
         expected = created(self.clean)
-        actual = created(self.run)
+        actual = [item for item in created(self.run) if not is_staged(self.clean, item)]
         shortfall = count_items(expected) - count_items(actual)
         names = set(map(str, actual))
         return [
             item for item in expected if shortfall[item.kind, item.vm] and str(item) not in names
         ]
+
+    def _stale_disks(self) -> Iterator[Goal]:
+        """A disk is known only by its path, so only the event log shows that it was overwritten."""
+
+        def was_written(run: Run, disk: Item) -> bool:
+            events = run.events_of(EventId.VHD_CHANGED)
+            return any(f" {disk.name} " in event["text"] for event in events if not event["vm"])
+
+        for item in self.clean.before.items:
+            is_detached = item.kind == "disk" and item.name not in self.clean.after.disk_users
+            if not (
+                is_detached and item in self.clean.after.items and item in self.run.after.items
+            ):
+                continue
+            if was_written(self.clean, item) and not was_written(self.run, item):
+                yield str(item), f"{item} is still the one from before this run"
 
     def _is_of_excused_vm(self, disk: str) -> bool:
         """A storage move of the running VMs leaves the disks of one that the fault has stopped."""

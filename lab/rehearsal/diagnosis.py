@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from hvlab.calls import Call
-from lab.rehearsal.failed_changes import UNBOUND, find_failed_changes
+from lab.rehearsal.failed_changes import UNBOUND, find_open_errors
 from lab.rehearsal.faults.restarts import was_restarted
 from lab.rehearsal.outline import Outline
 from lab.rehearsal.run import Place, Run, describe_place
@@ -63,17 +63,14 @@ def diagnose(clean: Run, outline: Outline) -> Diagnosis | None:
     return _with_stubs(clean, problem)
 
 
-def diagnose_failed_change(clean: Run) -> Diagnosis:
-    """Of a run that went on after one. A check of the text shows only a call that cannot bind."""
-    failed = find_failed_changes(clean)[0]
+def diagnose_open_error(clean: Run, place: Place) -> Diagnosis:
+    """Of a run that went on after an error at `place`."""
+    error = next(error for error in find_open_errors(clean) if clean.place_of(error) == place)
     reason = (
-        "a change fails on a healthy lab, so the end of that run is no goal for the cases. "
-        f"It is {describe_error(failed)}"
+        "the script has an error on a healthy lab, so the end of that run is no goal for the "
+        f"cases. It is {describe_error(error)}"
     )
-    diagnosis = _of_error(clean, failed, reason)
-    if diagnosis.options or diagnosis.suggests_static_check:
-        return diagnosis
-    return _with_setup(reason)
+    return _of_error(clean, error, reason)
 
 
 def merge_options(given: Sequence[str], suggested: Sequence[str]) -> list[str]:
@@ -128,6 +125,8 @@ def _of_error(clean: Run, error: Call, reason: str) -> Diagnosis:
             return Diagnosis(reason, ["--node-names", ",".join(nodes.values())])
         case "unknown-cluster" if names := _unknown_names(clean, error.error_code):
             return Diagnosis(reason, ["--cluster-name", names[0]])
+        case "confirmation-required":
+            return Diagnosis(reason, ["--answer=y"])
         case "unknown-vm" | "unknown-group" | "unknown-vhd" | "PathNotFound":
             return _with_setup(reason)
     return _with_stubs(clean, reason)
@@ -147,7 +146,6 @@ def _with_setup(reason: str) -> Diagnosis:
 
 def _with_stubs(clean: Run, reason: str) -> Diagnosis:
     if not clean.missing:
-        preparation = "correct the script or its arguments, or prepare the lab with --setup"
-        return Diagnosis(reason, preparation=preparation)
+        return Diagnosis(reason, preparation="remove the cause of that")
     preparation = f"add the stubs that this report lists to {STUB_FILE}"
     return Diagnosis(reason, [f"--stubs={STUB_FILE}"], preparation=preparation)

@@ -199,6 +199,8 @@ def _is_shutdown_or_backup(clean: Run) -> bool:
 
 def _source_of(results: Results, finding: Finding) -> str:
     place = finding.ignored.place if finding.ignored else finding.place
+    if place.script == results.subject.path:
+        return results.subject.text
     return "\n".join([results.subject.text, *source_lines(results.subject, place.script)])
 
 

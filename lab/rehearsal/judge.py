@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from lab.rehearsal.comparison import Comparison, last_call_on, leftover
-from lab.rehearsal.failed_changes import find_failed_changes
+from lab.rehearsal.failed_changes import find_open_errors
 from lab.rehearsal.faults.case import Case
 from lab.rehearsal.faults.restarts import was_restarted
 from lab.rehearsal.findings import Code, Cure, Finding, Harm, IgnoredError, Key
@@ -60,7 +60,7 @@ def judge_clean(clean: Run) -> list[Finding]:
     """Return the harm that the script does without any fault."""
     harms = [*find_outages(clean), *find_losses(clean)]
     if not harms and clean.exit_code == 0:
-        harms += _failed_changes(clean)
+        harms += _open_errors(clean)
     if not harms and not clean.unfinished:
         harms += _nodes_left_paused(clean)
     return _findings(clean, None, clean, harms)
@@ -123,15 +123,14 @@ def _harms(clean: Run, case: Case, run: Run) -> Iterator[Harm]:
         yield from comparison.leftovers()
 
 
-def _failed_changes(clean: Run) -> Iterator[Harm]:
-    """Only the first counts, because later errors often follow from it."""
+def _open_errors(clean: Run) -> Iterator[Harm]:
     if all(call.result == "failed" for call in clean.changes):
         return  # the lab lacks what the script works on, which `diagnose` says
-    for call in find_failed_changes(clean)[:1]:
-        text = f"{call.cmdlet} failed: {call.error}"
+    for call in find_open_errors(clean):
+        text = f"{call.cmdlet or 'a statement'} failed: {call.error}"
         yield Harm(
             code=Code.FALSE_SUCCESS,
-            subject=call.cmdlet,
+            subject=Place.of(call).name,
             text=text,
             cure=Cure.CORRECT_CALL,
             call=call,

@@ -10,10 +10,12 @@ import math
 import os
 import shutil
 from collections.abc import AsyncIterator, Callable, Iterator
+from pathlib import Path
 
 from agent.guests.workloads import rate_bytes_per_s
 from cli.io.client import Client
 from cli.io.event_loop import run
+from cli.pwsh.io.build import require_modules
 from cli.pwsh.io.launch import prepare
 from coordinator.vms.load import BYTES_PER_PROCESSOR_S
 from lab.cluster import ANY_PORT, Cluster, prepare_linux_guests
@@ -116,7 +118,9 @@ def count_fitting(topology: Topology) -> int:
 
 def prepare_machine(topology: Topology, note: Callable[[str], None]) -> None:
     """Install and build what the labs need, while no lab depends on this process to answer."""
-    prepare("")
+    release = topology.personality if topology.strict else ""
+    launch = prepare("", strict_release=release)
+    require_modules(launch.program, Path(launch.env["DOTNET_STARTUP_HOOKS"]), release)
     if any(vm.needs_linux_image for vm in topology.vms.values()):
         prepare_linux_guests(note)
 

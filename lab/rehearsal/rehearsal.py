@@ -10,7 +10,7 @@ from hvlab.calls import Call
 from hvlab.gaps import Gap
 from lab.errors import LabError
 from lab.home import Home
-from lab.rehearsal.diagnosis import Diagnosis, describe_error, diagnose, diagnose_failed_change
+from lab.rehearsal.diagnosis import Diagnosis, diagnose, diagnose_open_error
 from lab.rehearsal.encounters import Encounters
 from lab.rehearsal.faults.case import Case
 from lab.rehearsal.faults.injector import Unfit
@@ -91,9 +91,6 @@ class Rehearsal:
         if diagnosis := self._diagnose(clean):
             self.results.diagnosis = diagnosis
             return "; ".join(filter(None, [diagnosis.reason, doubt, self._describe_gaps(clean)]))
-        if clean.errors:
-            first = describe_error(clean.errors[0])
-            self.results.notes.append(f"The clean run went on after an error {first}")
         reasons = [doubt, self._describe_gaps(clean)]
         self._clean_runs[0] = clean
         if later := await self._find_later_night(clean, homes[0]):
@@ -121,7 +118,7 @@ class Rehearsal:
             return diagnosis
         for finding in judge_clean(clean):
             if finding.cure is Cure.CORRECT_CALL and self.results.is_failure(finding):
-                return diagnose_failed_change(clean)
+                return diagnose_open_error(clean, finding.place)
         return None
 
     async def _find_later_night(self, first: Run, home: Home) -> Run | None:

@@ -38,6 +38,18 @@ def find_lost_renewals(run: Run, exported: Collection[str]) -> Iterator[Harm]:
             )
 
 
+def is_staged(clean: Run, item: Item) -> bool:
+    """Return whether an export is in a folder that the clean run uses only on its way."""
+    if item.kind != "export":
+        return False
+    folder = _path_on_drive(item.name)
+    kept = [each.name for each in clean.after.items if each.kind == "export"]
+    if any(_is_in_same_series(folder, name) for name in kept):
+        return False
+    deleted = filter(None, map(deleted_export, clean.calls))
+    return any(_is_in_same_series(folder, name) for name in deleted)
+
+
 def _removal_of_newer_checkpoint(run: Run, older: Item) -> Call | None:
     """Return the call that has picked the new checkpoint from a list, and deleted it unused."""
     has_taken = False

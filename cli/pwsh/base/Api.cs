@@ -11,6 +11,7 @@ public sealed class Api
 {
     const string Prefix = "/api/v1";
     const double RetryTimeoutS = 3, TakeoverTimeoutS = 12, ViewPendingTimeoutS = 24;
+    const int FillTimeoutMs = 3_600_000;
     const int RetryIntervalMs = 100, BackgroundTimeoutMs = 5000, Misdirected = 421, Unavailable = 503;
 
     static long requestCount, writeCount;
@@ -122,6 +123,9 @@ public sealed class Api
     {
         var servers = Servers();
         var isWrite = method != "GET";
+        // The answer comes when the image has been copied. The node ends a copy that stalls.
+        var fillsDisk = content?.Contains("\"disk_image\":\"") == true;
+        var timeoutMs = fillsDisk ? FillTimeoutMs : Http.ResponseTimeoutMs;
         var server = Server(servers, isWrite);
         var clock = Stopwatch.StartNew();
         while (true)
@@ -129,7 +133,7 @@ public sealed class Api
             try
             {
                 Func<bool> isReplaced = servers.Length == 1 ? null : () => Coordinators.IsReplaced(servers, server);
-                return Http.Send(server, method, target, content, headers, Http.ResponseTimeoutMs, isReplaced);
+                return Http.Send(server, method, target, content, headers, timeoutMs, isReplaced);
             }
             catch (HvlabException error)
             {

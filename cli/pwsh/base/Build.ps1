@@ -4,7 +4,7 @@ param([string]$Output)
 
 try {
     if ($PSVersionTable.PSVersion -lt '7.4') { throw "it is version $($PSVersionTable.PSVersion)" }
-    & "$PSScriptRoot/Compile.ps1" $PSScriptRoot $Output
+    if (-not [IO.File]::Exists($Output)) { & "$PSScriptRoot/Compile.ps1" $PSScriptRoot $Output }
 }
 catch {
     [Console]::Error.WriteLine($_)

@@ -34,6 +34,12 @@ public static class Personality
         if (IsStrict) throw error;
     }
 
+    /// <summary>In a strict lab, record that a call has another result than on Windows.</summary>
+    public static void RecordDifference(string name, string message)
+    {
+        if (IsStrict) Gaps.Record(GapKind.Missing, name, message);
+    }
+
     static string Variable(string name) => Environment.GetEnvironmentVariable(name) is { Length: > 0 } value ? value : null;
 
     static JsonNode Installation

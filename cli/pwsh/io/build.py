@@ -57,6 +57,22 @@ def require_runtime(
     return folder
 
 
+def require_modules(pwsh: Path, assembly: Path, strict_release: str) -> None:
+    """Compile the modules for a base `assembly` now, which their first import would do."""
+    marker = _modules_marker(assembly, strict_release)
+    if marker.exists():
+        return
+    with locked(assembly.parent):
+        if not marker.exists():
+            _say("compiling the PowerShell modules for this lab (once)")
+            _compile_release(pwsh, assembly, {**os.environ, **OFFLINE}, strict_release)
+
+
+def _modules_marker(assembly: Path, strict_release: str) -> Path:
+    sources = sorted([*MODULES.rglob("*.cs"), *CATALOGUE.rglob("*.txt")])
+    return assembly.with_name(f"modules{strict_release}-{_fingerprint(assembly, sources)}")
+
+
 def _say(text: str) -> None:
     print(f"hvlab: {text}", file=sys.stderr, flush=True)
 
@@ -84,8 +100,10 @@ def _is_current(folder: Path) -> bool:
         return False
 
 
-def _build(pwsh: Path, folder: Path, environ: Mapping[str, str], strict_release: str) -> None:
-    shutil.rmtree(folder, ignore_errors=True)
+def _compile_release(
+    pwsh: Path, assembly: Path, environ: Mapping[str, str], strict_release: str
+) -> Path:
+    """Compile what is missing, and return PowerShell's folder."""
     settings = {
         **COMPILER_SETTINGS,
         "NO_COLOR": "1",
@@ -93,7 +111,14 @@ def _build(pwsh: Path, folder: Path, environ: Mapping[str, str], strict_release:
         "HVLAB_STRICT": "1" if strict_release else "0",
         "HVLAB_RELEASE": strict_release,
     }
-    program = _compile(pwsh, folder / ASSEMBLY, {**environ, **settings}) / "pwsh"
+    home = _compile(pwsh, assembly, {**environ, **settings})
+    _modules_marker(assembly, strict_release).touch()
+    return home
+
+
+def _build(pwsh: Path, folder: Path, environ: Mapping[str, str], strict_release: str) -> None:
+    shutil.rmtree(folder, ignore_errors=True)
+    program = _compile_release(pwsh, folder / ASSEMBLY, environ, strict_release) / "pwsh"
     if not os.access(program, os.X_OK):
         raise NoPowerShell(f"{pwsh} is installed without the program {program}: {REMEDY}")
     programs = folder / "bin"

@@ -272,12 +272,15 @@ def candidates(
 def needs_handover(state: CoreState, row: DiskRow) -> bool:
     """Return whether the owner is paused, drained or stopped and another node can take the disk.
 
-    A VM's dedicated disk is excluded: it moves with the VM.
+    A VM's dedicated disk is excluded: it moves with the VM. In a strict lab, a pause moves nothing.
     """
     if row.role is DiskRole.VM:
         return False
     node = None if row.owner is None else state.cache.nodes.get(row.owner)
-    if node is None or not (node.paused or node.stopped or node.is_quarantined) or not row.owner:
+    if node is None or not row.owner:
+        return False
+    is_emptied = node.paused and (node.drain is not None or not state.cache.is_strict)
+    if not (is_emptied or node.stopped or node.is_quarantined):
         return False
     others = candidates(state, row, {row.owner})
     return bool(others) and (others[0][0] < 1000 or node.stopped)

@@ -76,7 +76,7 @@ def rehearse(
     answers: Annotated[
         list[str] | None,
         typer.Option(
-            "--answer", metavar="TEXT", help="Answer the script's next Read-Host. Repeatable."
+            "--answer", metavar="TEXT", help="Answer the script's next question. Repeatable."
         ),
     ] = None,
     function: Annotated[

@@ -83,15 +83,15 @@ class ReadFails(Case):
     fault = "read-fails"
     summary = "{call} fails, and so does each later call from that line"
     advice = "A read that fails returns nothing: give it -ErrorAction Stop before you act on it."
-    unfit = "the script reads nothing from the cluster before a change"
+    unfit = "the script reads nothing from the cluster, or changes nothing"
 
     @classmethod
     def at_call(cls, clean: Run, call: Call) -> Iterator[Self]:
         if not REMOTE_READS.fullmatch(call.cmdlet):
             return
         changes = clean.changes
-        if not changes or changes[-1].at < call.at:
-            return  # no change depends on it
+        if not changes:
+            return
         # How often a loop polls differs from run to run, so only its first call can be found again.
         earlier = [each for each in clean.calls if _is_same_line(call, each) and each.at < call.at]
         if not _polls([*earlier, call], changes):

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from lab.rehearsal.diagnosis import diagnose, diagnose_failed_change, merge_options
+from lab.rehearsal.diagnosis import diagnose, diagnose_open_error, merge_options
 from lab.rehearsal.judge import judge_clean
 from lab.rehearsal.outline import Outline
 from lab.rehearsal.report import as_text
@@ -28,6 +28,7 @@ def failed(line, cmdlet, code, *writes):
 ASKED = [Place(SCRIPT, 2)]
 ERRORS = [failed(2, "New-VM", "unknown-node"), failed(4, "Start-VM", "unknown-vm")]
 MOVE = failed(2, "Move-VM", "no-memory", "POST /vms/vm1/migrate")
+READ = replace(failed(2, "Get-VM", "unknown-vm"), arguments={"Name": ["vm9"]}, missing_names=())
 NEEDLESS = failed(2, "Resume-ClusterNode", "node-not-paused", "POST /nodes/node1/resume")
 
 
@@ -63,10 +64,24 @@ def test_refused_run_has_its_cause_and_a_command_to_try(clean, cause, option):
         ([MOVE], [], []),
         ([MOVE, call(3, "Move-VM", *MOVE.writes)], [MOVE], []),
         ([NEEDLESS], [NEEDLESS], []),
+        ([READ], [READ], ["false-success@patch.ps1:2"]),
+        ([], [failed(2, "", "InvokeMethodOnNull")], ["false-success@patch.ps1:2"]),
+        ([READ, replace(READ, at=3, result="ok")], [READ], []),
+        ([READ, replace(READ, at=3, result="ok", cmdlet="New-VM")], [READ], []),
     ],
-    ids=["unbound", "shown", "handled", "made-good", "already-so"],
+    ids=[
+        "unbound",
+        "shown",
+        "handled",
+        "made-good",
+        "already-so",
+        "read",
+        "statement",
+        "read-again",
+        "created",
+    ],
 )
-def test_change_that_fails_on_a_healthy_cluster_is_a_false_success(calls, errors, expected):
+def test_open_error_on_a_healthy_cluster_is_a_false_success(calls, errors, expected):
     clean = replace(DRAINED, calls=[DRAIN, *calls], errors=errors)
 
     assert [finding.name for finding in judge_clean(clean)] == expected
@@ -74,12 +89,19 @@ def test_change_that_fails_on_a_healthy_cluster_is_a_false_success(calls, errors
 
 @pytest.mark.parametrize(
     ("code", "expected"),
-    [("fixed-disk", "--setup"), ("unknown-node", "--node-names"), ("unbound", "shell --check")],
+    [
+        ("unknown-vhd", "--setup"),
+        ("confirmation-required", "--answer=y"),
+        ("unknown-node", "--node-names"),
+        ("unbound", "shell --check"),
+    ],
 )
 def test_failed_change_has_its_error_and_a_command_that_fits_it(code, expected):
     change = failed(2, "Optimize-VHD", code)
 
-    diagnosis = diagnose_failed_change(replace(DRAINED, calls=[DRAIN, change], errors=[change]))
+    clean = replace(DRAINED, calls=[DRAIN, change], errors=[change])
+
+    diagnosis = diagnose_open_error(clean, Place.of(change))
 
     assert change.error in diagnosis.reason
     assert expected in results_of(diagnosis=diagnosis).next_command
@@ -88,7 +110,7 @@ def test_failed_change_has_its_error_and_a_command_that_fits_it(code, expected):
 def test_failure_that_no_option_can_mend_asks_for_a_correction():
     results = results_of(diagnosis=diagnose(run(exit_code=3), Outline()))
 
-    assert "correct the script" in results.preparation
+    assert "remove the cause" in results.preparation
     assert results.next_command == "hvlab rehearse patch.ps1"
 
 

@@ -456,3 +456,24 @@ def test_change_that_an_unhandled_failed_read_has_skipped_counts_although_no_sta
     assert findings(clean, run(calls=[failed], errors=[failed]), case) == [("false-success", 1)]
     assert findings(clean, run(calls=[failed, compact], errors=[failed]), case) == []
     assert findings(clean, run(calls=[failed]), case) == []
+
+
+@pytest.mark.parametrize(("folder", "expected"), [("Stage", [("false-success", 1)]), ("Spare", [])])
+def test_export_that_stays_in_the_staging_folder_is_no_backup(folder, expected):
+    def holding(name):
+        return cluster([Item(kind="export", name=rf"C:\{name}\vm1", identity="1", vm="vm1")])
+
+    export = call(1, "Export-VM", "POST /vms/vm1/export")
+    tidy = call(3, "Remove-Item", arguments={"Export": r"C:\Stage\vm1"})
+    clean = run(holding("Vault"), calls=[export, tidy])
+
+    assert findings(clean, run(holding(folder), calls=[export])) == expected
+
+
+def test_older_disk_at_the_same_path_is_not_this_runs_copy():
+    vault = cluster([Item(kind="disk", name=r"C:\a.vhd", identity=r"C:\a.vhd")])
+    copied = event(1, 9113, text=r"Virtual disk C:\a.vhd was copied.")
+    clean = run(vault, vault, calls=[call(1, "Copy-Item", "POST /vhds/copy")], events=[copied])
+
+    assert findings(clean, clean) == []
+    assert findings(clean, run(vault, vault)) == [("false-success", 1)]

@@ -57,10 +57,10 @@ def test_calls_on_one_line_of_two_files_are_told_apart():
     assert "Nodes.psm1:1" in cases["call-fails@Suspend-ClusterNode:Nodes.psm1:1"].description
 
 
-def test_read_fails_only_if_a_service_answers_it_and_a_change_follows():
+def test_read_fails_only_if_a_service_answers_it_and_also_in_a_final_check():
     calls = [call(0, "Get-Content"), read(1, 1), RESTART, read(3, 3)]
 
-    assert names(run(calls=calls), "read-fails") == {"read-fails@Get-VM:1"}
+    assert names(run(calls=calls), "read-fails") == {"read-fails@Get-VM:1", "read-fails@Get-VM:3"}
 
 
 def test_last_read_of_a_loop_fails_but_not_the_last_of_a_poll():

@@ -309,3 +309,31 @@ def test_move_gives_each_disk_the_path_that_is_named(ps):
         Move-VMStorage named -VirtualMachinePath {V2}\a -Vhds $pair
         Start-VM named; (Get-VMHardDiskDrive named).Path""",
     ) == [rf"{V2}\b\c.vhdx"]
+
+
+def test_pause_without_a_drain_moves_no_volume(ps):
+    before, after = answers(
+        ps,
+        """$owner = (Get-ClusterSharedVolume)[0].OwnerNode.Name; $owner
+        $null = Suspend-ClusterNode $owner; $null = Resume-ClusterNode $owner
+        (Get-ClusterSharedVolume)[0].OwnerNode.Name""",
+    )
+
+    assert after == before
+
+
+def test_documented_differences_are_gaps(ps):
+    result = ps.run(
+        f"""$vm = New-VM role 8GB -Path {V1}; $null = Add-ClusterVirtualMachineRole -VMName role
+        Start-ClusterGroup role -ErrorAction Ignore
+        Rename-VM role other; Remove-VM other -Force
+        $null = Stop-ClusterResource 'Cluster Name'; $null = Get-ClusterNode -Cluster c1
+        $null = Start-ClusterResource 'Cluster Name'"""
+    )
+
+    assert [gap["name"] for gap in result.gaps] == [
+        "Start-ClusterGroup",
+        "Rename-VM",
+        "Remove-VM",
+        "Cluster Name",
+    ]

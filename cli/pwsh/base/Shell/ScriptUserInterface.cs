@@ -90,7 +90,8 @@ sealed class ScriptUserInterface(Report report) : PSHostUserInterface
             WriteLine($"{message?.ReplaceLineEndings(" ")} (the script passes -Confirm, and hvlab answers Yes)");
             return 0;
         }
-        if (!HasTerminal)
+        var given = !HasTerminal && ScriptClock.IsShared ? StandardInput.ReadLine() : null; // a rehearsal's --answer
+        if (!HasTerminal && given == null)
             throw new PSInvalidOperationException($"there is no terminal to answer \"{message?.ReplaceLineEndings(" ")}\": pass -Force or -Confirm:$false");
         var labels = choices.Select(choice => choice.Label.Replace("&", "")).ToList();
         var keys = choices.Select(choice => choice.Label.Substring(choice.Label.IndexOf('&') + 1, 1).ToUpperInvariant()).ToList();
@@ -98,7 +99,10 @@ sealed class ScriptUserInterface(Report report) : PSHostUserInterface
         while (true)
         {
             Write(string.Join("  ", keys.Zip(labels, (key, label) => $"[{key}] {label}")) + (defaultChoice < 0 ? ": " : $" (default is \"{keys[defaultChoice]}\"): "));
-            var answer = ReadLine()?.Trim() ?? throw new PSInvalidOperationException("the input ended without an answer");
+            if (given != null) WriteLine(given);
+            var answer = (given ?? ReadLine())?.Trim()
+                ?? throw new PSInvalidOperationException("the input ended without an answer");
+            given = null;
             var chosen = answer == "" ? defaultChoice
                 : Math.Max(keys.FindIndex(key => Names.Same(key, answer)), labels.FindIndex(label => Names.Same(label, answer)));
             if (chosen >= 0) return chosen;

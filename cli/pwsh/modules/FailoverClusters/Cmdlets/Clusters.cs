@@ -62,6 +62,7 @@ public abstract class NewClusterBody : ClusterCmdlet
         var connection = Connection.To(Name);
         AwaitJoin(connection, nodes);
         Admission.WarnIfNotValidated(this, connection, nodes);
+        Differences.CheckNewCluster(connection.Api, namesNodes: Node is not null, wantsStorage: !NoStorage);
         WriteObject(new Cluster(connection));
     }
 

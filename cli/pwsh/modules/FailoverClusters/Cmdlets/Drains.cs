@@ -55,9 +55,11 @@ public abstract class SuspendClusterNodeBody : ScopedCmdlet
         JsonNode row = null;
         void Pause()
         {
+            var online = ForceDrain ? Differences.OnlineVms(Api, name) : [];
             var reply = Api.Post($"/nodes/{name}/pause", body);
             var waits = MyInvocation.BoundParameters.ContainsKey(nameof(Wait)) ? Wait.IsPresent : reply.Bool("wait");
             row = drain && waits ? AwaitDrain(name) : Connection.Nodes.Fetch(name);
+            if (ForceDrain && waits) Differences.CheckForcedDrain(Api, online);
         }
         if (drain)
             MemoryWatch.Run(Api, MemoryWatch.OfVms(Connection.Nodes.Fetch(name).Strings("vms")), WriteWarning, Pause);

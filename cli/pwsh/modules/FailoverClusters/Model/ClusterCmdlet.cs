@@ -30,7 +30,11 @@ public abstract class ClusterCmdlet : CatalogueCmdlet
             base.CheckCall();
     }
 
-    protected override HvlabException Translate(HvlabException error) => error as ClusterCmdletException ?? new(error);
+    protected override HvlabException Translate(HvlabException error)
+    {
+        Differences.CheckError(Declaration.Name, error);
+        return error as ClusterCmdletException ?? new(error);
+    }
 
     protected override void Process()
     {

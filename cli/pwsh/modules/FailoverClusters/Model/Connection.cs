@@ -71,7 +71,10 @@ sealed class Connection
         var api = Api.For(cluster);
         Hvlab.Windows.SecondHop.CheckCluster(cluster);
         if (needsMembership)
+        {
             Hvlab.Windows.ClusterService.Require(cluster);
+            Differences.CheckClusterName(api, cluster);
+        }
         lock (Open)
             return Open.TryGetValue(api.Cluster, out var open) ? open : Open[api.Cluster] = new(api);
     }

@@ -5,7 +5,12 @@ public abstract class HyperVCmdlet : CatalogueCmdlet
 {
     readonly Dictionary<string, Computer> computers = [];
 
-    protected override HvlabException Translate(HvlabException error) => error as VirtualizationException ?? new(error);
+    protected override HvlabException Translate(HvlabException error)
+    {
+        if (error.Code is "no-quorum" or "cluster-stopped")
+            Personality.RecordDifference(Declaration.Name, "Only in hvlab do Hyper-V's cmdlets need a running cluster.");
+        return error as VirtualizationException ?? new(error);
+    }
 
     /// <summary>The value of a parameter, or null if it was not given.</summary>
     protected object Given(string name) => MyInvocation.BoundParameters.GetValueOrDefault(name) switch

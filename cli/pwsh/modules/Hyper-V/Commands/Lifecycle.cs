@@ -151,6 +151,8 @@ public abstract class RemoveVMBody : VMCmdlet
                 Checkpoints.Follow(operation, vm, new JsonObject { ["vm"] = name, ["job"] = job.Long("job") });
                 Delete();
             }
+            if (row.Bool("clustered"))
+                Personality.RecordDifference("Remove-VM", "hvlab also removes the VM's group, which Windows keeps.");
             return vm;
         });
     }
@@ -163,7 +165,9 @@ public abstract class RenameVMBody : VMCmdlet
     protected override void Process(VirtualMachine vm)
     {
         if (!ShouldChange(vm)) return;
-        vm.Api.Post($"/vms/{vm.CurrentName}/rename", new { name = NewName });
+        var row = vm.Api.Post($"/vms/{vm.CurrentName}/rename", new { name = NewName });
+        if (row?.Bool("clustered") == true)
+            Personality.RecordDifference("Rename-VM", "hvlab also renames the VM's group, which Windows does not.");
         PassThrough(vm);
     }
 }
