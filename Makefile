@@ -108,14 +108,13 @@ check-types: $(INSTALLED)
 	$(VENV)/bin/mypy --num-workers 2
 	$(VENV)/bin/mypy docs/examples/failures
 
-docs: $(INSTALLED) ## regenerate the types of settings and options, the command reference, the state diagrams, the layers, the guide's claims and the cmdlet tables
+docs: $(INSTALLED) ## regenerate the types of settings and options, the command reference, the state diagrams, the guide's claims and the cmdlet tables
 	$(VENV)/bin/python -m tests.support.setting_types
 	$(VENV)/bin/python -m tests.support.option_types
 	$(VENV)/bin/python -m tests.support.command_index
 	$(VENV)/bin/python -m lab.settings_reference docs/reference/vm-settings.md
 	$(VENV)/bin/python -m lab.incidents.library docs/reference/incidents.md
 	$(VENV)/bin/python -m lab.diagrams docs/internals/state-machines.md
-	$(VENV)/bin/python -m tests.support.layer_table
 	$(VENV)/bin/python -m tests.guide
 	$(VENV)/bin/python -m tests.support.catalogue
 

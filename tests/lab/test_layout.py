@@ -1,11 +1,12 @@
 """The docstring of `lab` and the architecture page describe the folder as it is."""
 
 import re
+from pathlib import Path
 
 import lab
-from tests.support import layer_table
 
-LAB = layer_table.ROOT / "lab"
+ROOT = Path(__file__).parents[2]
+LAB = ROOT / "lab"
 
 
 def documented_groups():
@@ -28,13 +29,9 @@ def test_everything_but_the_entry_points_is_in_exactly_one_group():
 
 
 def test_architecture_page_has_the_same_groups():
-    page = layer_table.PAGE.read_text()
+    page = (ROOT / "docs/internals/architecture.md").read_text()
     sections = dict(re.findall(r"^  # (\w+)\n((?:  [^#].*\n)+)", page, re.MULTILINE))
 
     for title, names in documented_groups().items():
         listed = re.findall(r"^  (\S+)", sections[title], re.MULTILINE)
         assert sorted(listed) == sorted(names), title
-
-
-def test_architecture_page_has_the_enforced_layers():
-    assert layer_table.PAGE.read_text() == layer_table.page(), "run make docs"
