@@ -149,7 +149,7 @@ def heading(data: Row) -> list[str]:
     lines += [f"NO SPARE: {sentence}" for sentence in data.get("no_spare", ())]
     if data.get("waiting") and not data.get("leader"):
         lines.append(
-            f"Failover is on hold, and guests keep running where they can: {data['waiting']}"
+            f"Failover is on hold, and guests run only on nodes that have quorum: {data['waiting']}"
         )
     elif data.get("waiting"):
         lines.append(data["waiting"])

@@ -80,7 +80,7 @@ def test_status_shows_witness_forced_quorum_standbys_and_waiting_vms() -> None:
     assert "VM web01 waits: 9 s left." in text
     assert "Quorum is FORCED" in text
     assert "No coordinator is the leader; the latest term is 4; standby: c2, c3" in text
-    assert "and guests keep running where they can: There is no quorum" in text
+    assert "and guests run only on nodes that have quorum: There is no quorum" in text
     assert "sql01 is waiting: no node has the memory." in text
 
 
