@@ -7,8 +7,8 @@ public abstract class HyperVCmdlet : CatalogueCmdlet
 
     protected override HvlabException Translate(HvlabException error)
     {
-        if (error.Code is "no-quorum" or "cluster-stopped")
-            Personality.RecordDifference(Declaration.Name, "Only in hvlab do Hyper-V's cmdlets need a running cluster.");
+        if (error.Code == "no-quorum")
+            Personality.RecordDifference(Declaration.Name, "Only in hvlab do Hyper-V's cmdlets need quorum.");
         return error as VirtualizationException ?? new(error);
     }
 
