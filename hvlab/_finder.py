@@ -3,6 +3,8 @@
 The wheel has a copy at its top level, which a `.pth` file loads into every Python process. So this
 imports nothing of hvlab, and little else. An entry at the end of `sys.path` would not do, because a
 package anywhere on the path hides a user's folder that has no `__init__.py`.
+
+PYTEST_DONT_REWRITE keeps pytest from warning that this was imported before its plugins.
 """
 
 # Importing pathlib or typing would slow down every start of Python.

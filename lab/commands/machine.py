@@ -113,7 +113,7 @@ def convert(
     """Convert a container image to a disk, and print its folder.
 
     The first VM with that image does this by itself. The folder is in $HVLAB_CONTAINER_IMAGES, or
-    else in your cache. It may be deleted once the VMs have been created.
+    else in your cache. It may be deleted once its VMs have run.
     """
     from lab.oci.convert import convert as convert_image
     from lab.oci.tree import BadImage

@@ -33,7 +33,7 @@ CATALOGUE_SETTING = re.compile(r"\bsetting=([a-z]\w*)")
 OTHER_KEYS = {
     "a key of `remote_management`, which is a mapping": "PowerShell",
     "the call log, the journal, and armed faults": (
-        "blocks caught_at checked_at command error_code fault line missing_names pid run script "
+        "blocks caught_at checked_at error_code fault line missing_names pid run script "
         "takes_effect took_s"
     ),
     "the JSON of hvlab's commands, or of `hvlab shell`": "apis exit_code started_at",
