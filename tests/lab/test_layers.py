@@ -8,7 +8,7 @@ LAYERS = (
         "errors",
         "polling",
         "process",
-    "oci",
+        "oci",
         "home",
         "topologies",
         "incidents",
