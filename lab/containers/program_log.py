@@ -5,7 +5,6 @@ No container can read Docker's logs, but `hvlab logs`, scenarios and chaos need 
 
 import contextlib
 import os
-import sys
 import threading
 from collections.abc import Iterator
 from pathlib import Path
@@ -13,6 +12,8 @@ from pathlib import Path
 from protocol.io.log_rotation import LogRotation
 
 CHUNK_BYTES = 1 << 16
+STDERR_FD = 2
+"""Not `sys.stderr`, which another thread may replace and close."""
 
 
 @contextlib.contextmanager
@@ -30,7 +31,7 @@ def copy_output(path: Path) -> Iterator[int]:
 def _copy(reader: int, path: Path) -> None:
     with open(reader, "rb", buffering=0) as pipe:
         while chunk := pipe.read(CHUNK_BYTES):
-            os.write(sys.stderr.fileno(), chunk)
+            os.write(STDERR_FD, chunk)
             _append(path, chunk)
 
 
