@@ -113,7 +113,8 @@ def test_why_attributes_the_outage_to_the_resiliency_period():
     lab = Lab()
     lab.drop_out("kill")
     lab.until(lambda: len(lab.events(1201)) == 2)
-    first, second, *_ = explain_downtime(VM, lab.events(), 0.0).causes
+    vm = {"name": VM, "guest": "synthetic"}
+    first, second, *_ = explain_downtime(vm, lab.events(), 0.0).causes
 
     assert (first.code, second.code) == ("unmonitored", "silent")
     assert first.seconds == pytest.approx(PERIOD_S, abs=1.5)
