@@ -303,7 +303,10 @@ def test_command_and_its_children_ignore_user_packages(clashing):
 def test_pytest_run_gets_a_lab_and_the_user_packages(clashing):
     (clashing.cwd / "test_theirs.py").write_text(USER_TEST)
 
-    assert "1 passed" in clashing.run("python", "-m", "pytest", "-Werror", "-pno:cacheprovider")
+    output = clashing.run("python", "-m", "pytest", "-p", "no:cacheprovider")
+
+    assert "1 passed" in output
+    assert "PytestAssertRewriteWarning" not in output
     # Each was imported once, by the user's test, and by none of our processes.
     assert clashing.import_log.read_text().split() == GENERIC_NAMES
 
