@@ -57,7 +57,7 @@ from tests.agent.migration.io.relay import Relay
 
 SAN = NetworkName("storage")
 MIB = 1 << 20
-BUSY = spec_of(128 * MIB, Workload("wave", 15_000_000))
+BUSY = spec_of(128 * MIB, Workload("wave", 4_000_000))
 """Slow: what the guest has written is left, or packs to nothing, and a cut needs bytes to count."""
 
 BUFFERED_BYTES = 76 * MIB
