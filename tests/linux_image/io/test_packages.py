@@ -28,6 +28,7 @@ DEPENDS = {
     "linux-image-cloud-amd64": "linux-image-1 (= 1)",
     "linux-image-1": "unused",
     "busybox-static": "",
+    "crun": "",
     "dropbear-bin": "virtual | libc6:any (>= 2) | unused",
     "e2fsprogs": "libc6",
     "redis-tools": "libc6,\n libssl3",
