@@ -8,7 +8,6 @@ import os
 import resource
 import signal
 import sys
-from concurrent.futures import ThreadPoolExecutor
 
 import uvloop
 
@@ -32,6 +31,7 @@ from protocol.installation import Edition, Installation
 from protocol.io.local_addresses import (
     require_any_address,
 )
+from protocol.io.thread_pool import ThreadPool
 from protocol.names import Endpoint, NetworkName, NodeName
 from protocol.processors import PROCESSORS
 from protocol.windows.personalities import Personality
@@ -90,7 +90,7 @@ async def _run_node(
     policies: PolicyRegistry,
     source: type[Source],
 ) -> None:
-    pool = ThreadPoolExecutor(THREADS_MAX, "agent")
+    pool = ThreadPool(THREADS_MAX, "agent")
     asyncio.get_running_loop().set_default_executor(pool)
     credentials = Credentials().start()
     addresses = {NetworkName(name): address for name, address in args.addresses.items()}

@@ -4,7 +4,6 @@ import asyncio
 import math
 import threading
 from collections.abc import Iterable, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
 from lab.checker.disruptions import Disruption
@@ -24,6 +23,7 @@ from lab.net.clients.response_times import ResponseTimes
 from lab.polling import until
 from lab.process.namespaces import run_in_namespace
 from protocol.guest_ports import client_port
+from protocol.io.thread_pool import ThreadPool
 
 VMS_MAX = 1000
 
@@ -40,7 +40,7 @@ class LiveClients:
     ) -> None:
         self._connections = connections
         self._interval_s = interval_s
-        self._threads = ThreadPoolExecutor(VMS_MAX)  # a few clients would fill asyncio's own pool
+        self._threads = ThreadPool(VMS_MAX)  # a few clients would fill asyncio's own pool
         self._cluster = cluster
         self._stop = threading.Event()
         self._tasks: dict[str, asyncio.Future[LoadResult]] = {}

@@ -5,11 +5,11 @@ import os
 import time
 from collections import deque
 from collections.abc import Callable, Mapping
-from concurrent.futures import ThreadPoolExecutor
 
 import structlog
 
 from protocol.io.clock import boottime
+from protocol.io.thread_pool import ThreadPool
 from protocol.iscsi.chap import CHALLENGE_BYTES
 from san.actions import BeginFullFeature, Close, Log, RunOperation, Send, SendData
 from san.core import TargetCore
@@ -36,7 +36,7 @@ class Target:
         self.has_delayed = False
         self._media = dict(media)
         self._loop = asyncio.get_running_loop()
-        self._pool = ThreadPoolExecutor(THREADS, thread_name_prefix="medium")
+        self._pool = ThreadPool(THREADS, "medium")
         self._done: deque[Event] = deque()
         self._queue: deque[Event] = deque()
         self._is_dispatching = False

@@ -4,7 +4,6 @@ It needs no kernel feature, privilege or particular processor. The price is a se
 pages in use, and a scan that reads both. Holes are never read.
 """
 
-import concurrent.futures
 import contextlib
 import os
 import queue
@@ -16,6 +15,7 @@ from agent.memory.io.guest_memory import VmMemory
 from agent.memory.io.pages_in_use import PagesInUse
 from agent.memory.page_runs import NO_PAGES, Pages, Runs, all_pages, runs_from_numbers
 from protocol.errors import NoMemory
+from protocol.io.thread_pool import ThreadPool
 
 COMPARE = "compare"
 _THREADS_MAX = 4
@@ -40,7 +40,7 @@ class CompareTracker:
         self._array = memory.array
         self._in_use = PagesInUse(memory.fd, memory.pages)
         self._threads = min(_THREADS_MAX, len(os.sched_getaffinity(0)))
-        self._pool = concurrent.futures.ThreadPoolExecutor(self._threads, "compare")
+        self._pool = ThreadPool(self._threads, "compare")
 
     def in_use(self) -> Runs:
         """Return the pages that a scan compares."""

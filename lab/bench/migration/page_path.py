@@ -4,7 +4,6 @@ A temporary slowdown of the machine affects both sides of a ratio, whereas absol
 reflect the machine's load.
 """
 
-import concurrent.futures
 import multiprocessing
 import multiprocessing.connection
 import os
@@ -37,6 +36,7 @@ from lab.bench.migration.tracking import require_kernel_tracking
 from lab.experiment.stats import Spread, interleaved, ratios, spread_text
 from lab.process.interrupts import shielding_children
 from lab.report.page import Table
+from protocol.io.thread_pool import ThreadPool
 from protocol.names import PAGE_BYTES, AttemptId, Fill
 from protocol.units import exact_size, plural
 
@@ -162,7 +162,7 @@ def upper_bound_transfer(send: bool, scattered: bool) -> Callable[..., None]:
     def move_all(socks: Socks, memory: VmMemory, *_: object) -> None:
         runs = scattered_pages(memory.pages) if scattered else all_pages(memory.pages)
         shares = stripes(runs, len(socks), STRIPE_PAGES)
-        with concurrent.futures.ThreadPoolExecutor(len(socks)) as pool:
+        with ThreadPool(len(socks)) as pool:
             list(pool.map(move, socks, [memory] * len(socks), shares))
 
     return move_all

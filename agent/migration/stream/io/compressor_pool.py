@@ -9,6 +9,7 @@ from collections.abc import Iterator, Sequence
 
 from agent.memory.page_runs import Content
 from agent.migration.stream.compression import Compressor
+from protocol.io.thread_pool import ThreadPool
 
 THREADS_MAX = 4
 
@@ -30,7 +31,7 @@ class CompressorPool:
         self._pool: concurrent.futures.ThreadPoolExecutor | None = None
         if self._helpers:
             # The threads start on demand and exit when the pool is garbage-collected.
-            self._pool = concurrent.futures.ThreadPoolExecutor(self._helpers, "packing")
+            self._pool = ThreadPool(self._helpers, "packing")
 
     @property
     def threads(self) -> int:

@@ -4,7 +4,6 @@ Pages are sent in dedicated threads, so that heartbeats are not delayed, and wit
 Python object per page.
 """
 
-import concurrent.futures
 import functools
 import socket
 import threading
@@ -23,6 +22,7 @@ from agent.migration.stream.io.send_channel import SendChannel
 from agent.migration.stream.io.tls_connection import create_stream
 from agent.migration.stream.link_meter import LinkMeter
 from protocol.errors import ClusterError
+from protocol.io.thread_pool import ThreadPool
 from protocol.names import AttemptId
 
 STRIPE_PAGES = 4096
@@ -102,7 +102,7 @@ class PageSender:
         """When that round began on the monotonic clock; None once it is sent."""
         self.round_written_s = 0.0
         """When the sockets accepted the last byte of the latest complete round."""
-        self._pool = concurrent.futures.ThreadPoolExecutor(len(socks), "pages-out")
+        self._pool = ThreadPool(len(socks), "pages-out")
 
     def send_round(
         self,
