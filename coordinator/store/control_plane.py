@@ -1,11 +1,14 @@
 """The health of the control plane, which is the coordinators and the members of their etcd.
 
-It is only reported. The election and the terms do not depend on it.
+The election and the terms do not depend on it.
 """
 
 import enum
 from collections.abc import Iterator
 from dataclasses import dataclass
+
+UNSTATED_REVISION = 4
+"""Coordinators state their protocol revision from revision 5 on."""
 
 
 class CoordinatorState(enum.Enum):
@@ -31,6 +34,7 @@ class CoordinatorHealth:
     name: str
     state: CoordinatorState
     api: str = ""
+    revision: int = UNSTATED_REVISION
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,6 +11,7 @@ from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
 from coordinator.vms.create_request import CreateVm
 from protocol.error_codes import ErrorCode
+from protocol.errors import PeerTooOld
 from protocol.names import (
     DEVICE_STATE_BYTES,
     PAGE_BYTES,
@@ -28,6 +29,7 @@ from protocol.naming import (
     same_name,
     spellings,
 )
+from protocol.revisions import for_peer
 from protocol.units import exact_size
 from protocol.vm_settings.adapter_list import check_adapters
 from protocol.vm_settings.table import (
@@ -153,6 +155,8 @@ def check_spec(state: CoreState, spec: VmSpec, *, stays_off: bool = False) -> De
         check_adapters(spec)
     except ValueError as invalid:
         return Declined(ErrorCode.BAD_ADAPTER, str(invalid))
+    if refusal := _check_coordinators_keep(state, spec):
+        return refusal
     if spec.guest is not None:
         return _check_linux(spec, spec.guest)
     workload = spec.workload
@@ -173,6 +177,20 @@ def check_spec(state: CoreState, spec: VmSpec, *, stays_off: bool = False) -> De
         return Declined(ErrorCode.BAD_WORKLOAD, error, is_lab_limit=True)
     if error := check_workload_disks(workload, tuple(disk.size_bytes for disk in spec.disks)):
         return Declined(ErrorCode.NO_DISK, error, is_lab_limit=True)
+    return None
+
+
+def _check_coordinators_keep(state: CoreState, spec: VmSpec) -> Declined | None:
+    """Decline settings that an older coordinator would drop once it leads."""
+    for other in state.control_plane.coordinators:
+        try:
+            for_peer(spec, other.revision)
+        except PeerTooOld:
+            message = (
+                f"Coordinator {other.name} is too old for a container image, ports or combined "
+                "workloads, and would lose them: upgrade it, and start it once."
+            )
+            return Declined(ErrorCode.OLD_AGENT, message, is_lab_limit=True)
     return None
 
 

@@ -7,11 +7,12 @@ from dataclasses import replace
 
 from coordinator.leadership.candidacy import Candidate
 from coordinator.leadership.io.election import REQUEST_TIMEOUT_S
-from coordinator.store.control_plane import CoordinatorHealth, CoordinatorState
+from coordinator.store.control_plane import UNSTATED_REVISION, CoordinatorHealth, CoordinatorState
 from coordinator.store.interface import Row, pack
 from coordinator.store.io.etcd import COORDINATOR_KEYS, EtcdStore
 from coordinator.store.io.etcd_gateway import to_base64
 from protocol.errors import StoreError, StoreIndefinite
+from protocol.revisions import PROTOCOL_REVISION
 
 LEASE_S = 5
 INTERVAL_S = 1.0
@@ -54,9 +55,10 @@ class StandbyTracker:
         claim = await self._store.get(COORDINATOR_KEYS + self._me.name)
         if claim.value is None:
             return
+        stated = {**claim.value, "api": self._me.api, "revision": PROTOCOL_REVISION}
         with_api = {
             "key": self._store.key(claim.key),
-            "value": to_base64(pack({**claim.value, "api": self._me.api})),
+            "value": to_base64(pack(stated)),
         }
         alive = {
             "key": self._store.key(claim.key + ALIVE_SUFFIX),
@@ -81,5 +83,7 @@ def _coordinators(rows: Sequence[Row]) -> tuple[CoordinatorHealth, ...]:
         else:
             state = CoordinatorState.UNKNOWN  # releases before 0.6.0 keep no such key
         name = row.key.removeprefix(COORDINATOR_KEYS)
-        coordinators.append(CoordinatorHealth(name, state, str(row.value.get("api", ""))))
+        api = str(row.value.get("api", ""))
+        revision = row.value.get("revision", UNSTATED_REVISION)
+        coordinators.append(CoordinatorHealth(name, state, api, revision))
     return tuple(coordinators)

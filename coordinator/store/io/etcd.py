@@ -34,6 +34,7 @@ from coordinator.store.io.etcd_gateway import (
     to_base64,
 )
 from protocol.errors import Refused, StoreError, StoreIndefinite
+from protocol.revisions import PROTOCOL_REVISION
 
 WATCH_IDLE_TIMEOUT_S = 5.0
 """Idle timeout after which a watch switches members, since a frozen or isolated one is silent."""
@@ -160,7 +161,8 @@ class EtcdStore:
                 f"the etcd prefix {self._root[:-1]!r} belongs to {owner['lab']!r}, not to "
                 f"{lab!r}: choose another with --cluster-prefix"
             )
-        known = await self._get_or_create(COORDINATOR_KEYS + name, {INSTANCE_ID: incarnation})
+        claim = {INSTANCE_ID: incarnation, "revision": PROTOCOL_REVISION}
+        known = await self._get_or_create(COORDINATOR_KEYS + name, claim)
         if known[INSTANCE_ID] != incarnation:
             raise Refused(
                 f"another coordinator named {name!r} uses the prefix {self._root[:-1]!r}: choose "

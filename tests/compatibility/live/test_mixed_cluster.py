@@ -4,6 +4,9 @@ import shlex
 import sys
 from pathlib import Path
 
+import pytest
+
+from cli.errors import RequestRefused
 from cli.io.client import Client
 from lab.cluster import running_cluster
 from lab.deploy import supervisor
@@ -170,6 +173,9 @@ async def test_guests_migrate_and_fail_over_whichever_release_leads(peer_source,
             assert (await cluster.node("node2"))[
                 "disk_io"
             ] is not None  # c2 has stated its revision
+            combined = {"name": "new", "memory": "16MiB", "workload": "service+hotspot"}
+            with pytest.raises(RequestRefused, match="Coordinator c1 is too old"):
+                await cluster.api.post("/vms", {**combined, "node": "node2"})
             await check_led_by(cluster, "c2")
         finally:
             assert protocol_errors(cluster.lab) == []

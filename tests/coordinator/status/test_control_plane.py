@@ -10,7 +10,10 @@ from coordinator.store.control_plane import (
     EtcdMemberHealth,
     EtcdMemberState,
 )
+from coordinator.vms.vm_checks import check_spec
 from protocol.event_ids import EventId
+from protocol.names import Fill, VmSpec
+from protocol.workload import parse_workload
 from tests.coordinator.driver import formed
 
 
@@ -62,3 +65,17 @@ def test_a_lasting_loss_and_its_end_are_logged_once(lost_s, count):
 
     assert world.events().count(EventId.CONTROL_PLANE_PART_LOST) == count
     assert world.events().count(EventId.CONTROL_PLANE_PART_RETURNED) == count
+
+
+@pytest.mark.parametrize(
+    ("revision", "workload", "is_refused"),
+    [(4, "service+hotspot", True), (4, "hotspot", False), (5, "service+hotspot", False)],
+)
+def test_vm_is_refused_if_a_standby_would_drop_its_settings(revision, workload, is_refused):
+    state = formed().core.state
+    standby = CoordinatorHealth("other", CoordinatorState.STANDBY, revision=revision)
+    state.control_plane = ControlPlane((standby,))
+
+    refusal = check_spec(state, VmSpec(16 << 20, parse_workload(workload), Fill.ZERO, seed=1))
+
+    assert (refusal is not None) is is_refused, refusal
