@@ -116,3 +116,7 @@ tests/lab/rehearsal/live/test_command.py:
   - test_gap_removes_no_finding_of_a_strict_rehearsal[*]
   - "!test_gap_removes_no_finding_of_a_strict_rehearsal[before]"
   - "!test_gap_removes_no_finding_of_a_strict_rehearsal[catch]"
+
+# The same example project, with another setting of PostgreSQL.
+tests/live/manual/test_postgres_example.py:
+  - "*[rows_are_lost_without_fsync]"

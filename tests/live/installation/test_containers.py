@@ -24,8 +24,10 @@ pytestmark = [
 
 @pytest.mark.slow
 def test_compose_lab_starts_passes_its_demo_and_is_removed() -> None:
+    # The example gets the same temporary lab as the scenarios that `make compose-test` adds.
+    options = ["--no-powershell", "--no-scenarios", "--examples=clients"]
     done = subprocess.run(
-        [sys.executable, "-m", "lab.containers", "test", "--no-powershell", "--examples=clients"],
+        [sys.executable, "-m", "lab.containers", "test", *options],
         cwd=ROOT,
         env={**os.environ, "HVLAB_TOKEN": secrets.token_hex(), "HVLAB_MIGRATION_PREFIX": "10.77.2"},
         capture_output=True,
@@ -39,6 +41,5 @@ def test_compose_lab_starts_passes_its_demo_and_is_removed() -> None:
     assert "after a restart" in done.stdout
     assert "the host's connection survives its migration" in done.stdout
     assert "owned by the user" in done.stdout
-    assert "2 scenarios on compose: 2 pass" in done.stdout
     assert "1 passed, 9 deselected" in done.stdout
     assert "all checks passed" in done.stdout
