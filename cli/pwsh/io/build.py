@@ -70,7 +70,9 @@ def require_modules(pwsh: Path, assembly: Path, strict_release: str) -> None:
 
 def _modules_marker(assembly: Path, strict_release: str) -> Path:
     sources = sorted([*MODULES.rglob("*.cs"), *CATALOGUE.rglob("*.txt")])
-    return assembly.with_name(f"modules{strict_release}-{_fingerprint(assembly, sources)}")
+    # Not the whole path: the container image moves the cache after it has been filled.
+    fingerprint = _fingerprint(Path(assembly.name), sources)
+    return assembly.with_name(f"modules{strict_release}-{fingerprint}")
 
 
 def _say(text: str) -> None:
