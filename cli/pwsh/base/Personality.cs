@@ -40,6 +40,21 @@ public static class Personality
         if (IsStrict) Gaps.Record(GapKind.Missing, name, message);
     }
 
+    /// <summary>As RecordDifference, for a property that lists show: it counts only if the script names it.</summary>
+    public static void RecordPropertyDifference(string typeName, string property, string message)
+    {
+        if (IsStrict) Gaps.RecordIfNamed(new(GapKind.Missing, $"{typeName}.{property}", message), property);
+    }
+
+    /// <summary>Called by a table that has the columns of 2008 R2. A script sees them only as text.</summary>
+    public static void RecordOldTable(string typeName)
+    {
+        if (!IsStrict || !IsAtLeast("2012")) return;
+        var statements = ScriptPlace.Frames.Select(frame => frame.Position.Text);
+        if (statements.Any(text => text.Contains("Out-String", StringComparison.OrdinalIgnoreCase)))
+            RecordDifference($"{typeName} table", "This table has the columns of 2008 R2: name those you need.");
+    }
+
     static string Variable(string name) => Environment.GetEnvironmentVariable(name) is { Length: > 0 } value ? value : null;
 
     static JsonNode Installation

@@ -32,6 +32,7 @@ CATALOGUE_SETTING = re.compile(r"\bsetting=([a-z]\w*)")
 
 OTHER_KEYS = {
     "a key of `remote_management`, which is a mapping": "PowerShell",
+    "keys of the mappings of properties": "DefaultMoveType MoveTypeThreshold Priority",
     "the call log, the journal, and armed faults": (
         "blocks caught_at checked_at error_code fault line missing_names pid run script "
         "takes_effect took_s"

@@ -120,6 +120,12 @@ samples. Few of these have been confirmed on Windows.
 
 ONLY_IN_HVLAB = {"ClusterSharedVolumeCheck"}
 
+REMOVE_ALL_VMS = """
+$all = Get-VM -ComputerName node1, node2
+$all | Where-Object State -notin Off, Saved | Stop-VM -TurnOff
+$all | Remove-VM -Force
+"""
+
 
 @pytest.fixture(scope="module")
 def ps(lab, tmp_path_factory):
@@ -336,4 +342,67 @@ def test_documented_differences_are_gaps(ps):
         "Rename-VM",
         "Remove-VM",
         "Cluster Name",
+    ]
+
+
+def gaps_of(ps, script):
+    """Return the names of the gaps of a script that must meet no error."""
+    result = ps.run(script)
+    assert result.errors == []
+    return [gap["name"] for gap in result.gaps]
+
+
+@pytest.mark.parametrize("kind", ["ClusterNode", "ClusterNetwork"])
+def test_default_table_is_a_gap_only_as_text(ps, kind):
+    assert gaps_of(ps, f"Get-{kind} | Out-String") == [f"{kind} table"]
+    assert gaps_of(ps, f"Get-{kind} | Format-Table Name | Out-String") == []
+    assert gaps_of(ps, rf"Get-{kind} | Out-File C:\table.txt") == []
+
+
+def test_witness_apart_from_its_group_is_a_gap(ps):
+    read = "(Get-ClusterQuorum).QuorumResource.OwnerNode.Name"
+    (holder,) = ps.run(read).output
+
+    assert gaps_of(ps, f"Move-ClusterGroup 'Cluster Group' -Node {holder}; {read}") == []
+    answers(ps, "Move-ClusterGroup 'Cluster Group'")
+    for script in (read, f"(Get-ClusterNode {holder} | Get-ClusterResource).Name"):
+        assert gaps_of(ps, script) == ["ClusterResource.OwnerNode"]
+
+
+def test_update_of_a_saved_vm_is_a_gap(ps):
+    answers(ps, f"New-VM old 32MB -Path {V1} -Version 8.0 | Start-VM; Save-VM old")
+
+    assert gaps_of(ps, "Update-VMVersion old -Force -ErrorAction Ignore") == ["Update-VMVersion"]
+
+
+# These two come last: the first removes all VMs and drains node2, and the second upgrades it.
+
+
+def test_drains_that_differ_are_gaps(ps):
+    gaps_of(ps, REMOVE_ALL_VMS)
+    answers(
+        ps,
+        f"""foreach ($name in 'low', 'pinned') {{
+            New-VM $name 32MB -Path {V1} | Start-VM
+            $null = Add-ClusterVirtualMachineRole -VMName $name
+        }}
+        Get-ClusterResource 'Virtual Machine low' | Set-ClusterParameter DefaultMoveType 1""",
+    )
+
+    assert gaps_of(
+        ps,
+        """$node = Suspend-ClusterNode node1 -Drain
+        while ($node.DrainStatus -eq 'InProgress') { Start-Sleep -Milliseconds 50 }
+        $null = Resume-ClusterNode node1
+        Get-ClusterResource 'Virtual Machine pinned' | Set-ClusterOwnerNode -Owners node2
+        $null = Suspend-ClusterNode node2 -Drain -ForceDrain -Wait""",
+    ) == ["Suspend-ClusterNode -Drain", "Suspend-ClusterNode -ForceDrain"]
+
+
+def test_core_group_on_the_older_release_is_a_gap(lab, ps):
+    lab.data("node", "upgrade", "node2")
+    answers(ps, "$null = Resume-ClusterNode node2")
+
+    assert gaps_of(ps, "(Get-ClusterGroup 'Cluster Group').OwnerNode.Name") == [
+        "ClusterGroup.OwnerNode"
     ]

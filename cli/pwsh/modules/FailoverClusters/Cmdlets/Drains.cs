@@ -56,6 +56,7 @@ public abstract class SuspendClusterNodeBody : ScopedCmdlet
         void Pause()
         {
             var online = ForceDrain ? Differences.OnlineVms(Api, name) : [];
+            if (drain && !Wait) Differences.CheckDrainPace(Connection, name);
             var reply = Api.Post($"/nodes/{name}/pause", body);
             var waits = MyInvocation.BoundParameters.ContainsKey(nameof(Wait)) ? Wait.IsPresent : reply.Bool("wait");
             row = drain && waits ? AwaitDrain(name) : Connection.Nodes.Fetch(name);

@@ -7,6 +7,8 @@ public abstract class GetClusterResourceBody : ScopedCmdlet
 
     private protected override void Run()
     {
+        if (Input is ClusterNode owner)
+            Differences.CheckResourcesOf(owner);
         var resources = Connection.Resources;
         var contained = GroupOfVm(VMId) is { } vm
             ? vm.Rows("resources").Where(row => row.Str("type") == ClusterResourceType.VirtualMachine)

@@ -20,7 +20,19 @@ public sealed partial class ClusterGroup : SettingsObject
     public override string Id => Row.Str("guid");
     public Cluster Cluster => new(Connection);
     public ClusterGroupState State => ReadState<ClusterGroupState>(Hvlab.Windows.ClusterStates.OfGroup);
-    public ClusterNode OwnerNode => ClusterNode.Named(Connection, MoveResult() ?? Row.Str("owner"));
+
+    public ClusterNode OwnerNode
+    {
+        get
+        {
+            if (MoveResult() is { } target)
+                return ClusterNode.Named(Connection, target);
+            var row = Row;
+            Differences.CheckGroupOwner(Connection, row);
+            return ClusterNode.Named(Connection, row.Str("owner"));
+        }
+    }
+
     public GroupType GroupType => Enum.Parse<GroupType>(Row.Str("type"));
     public bool IsCoreGroup => Row.Bool("core");
     public string Description { get => Text(); set => Set(value ?? ""); }

@@ -15,7 +15,17 @@ public sealed partial class ClusterResource : SettingsObject
     public Cluster Cluster => new(Connection);
     public ClusterResourceState State => ReadState<ClusterResourceState>(Hvlab.Windows.ClusterStates.OfResource);
     public ClusterGroup OwnerGroup => Row.Str("group") is { Length: > 0 } name ? new(Connection, name) : null;
-    public ClusterNode OwnerNode => ClusterNode.Named(Connection, Row.Str("owner"));
+
+    public ClusterNode OwnerNode
+    {
+        get
+        {
+            var row = Row;
+            Differences.CheckResourceOwner(Connection, row);
+            return ClusterNode.Named(Connection, row.Str("owner"));
+        }
+    }
+
     public ClusterResourceType ResourceType => new(Connection, Row.Str("type"));
     public bool IsCoreResource => Row.Bool("core");
     public bool IsNetworkClassResource => Row.Str("type") == ClusterResourceType.IPAddress;

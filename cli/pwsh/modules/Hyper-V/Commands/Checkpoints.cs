@@ -30,7 +30,9 @@ public abstract class CheckpointVMBody : VMCmdlet
     protected override void Process(VirtualMachine vm)
     {
         var body = new { name = SnapshotName };
-        if (ShouldChange(vm)) Run(vm.Name, operation => Checkpoints.Follow(operation, vm, vm.Api.Post($"/vms/{vm.CurrentName}/checkpoints", body)));
+        if (!ShouldChange(vm)) return;
+        Differences.CheckCheckpointType(vm.Row, vm.Row.Str("checkpoint_type"));
+        Run(vm.Name, operation => Checkpoints.Follow(operation, vm, vm.Api.Post($"/vms/{vm.CurrentName}/checkpoints", body)));
     }
 }
 

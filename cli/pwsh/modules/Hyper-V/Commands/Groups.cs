@@ -76,6 +76,7 @@ public abstract class VMGroupMemberCmdlet(bool adds) : VMGroupCmdlet
             if (adds && member is VMGroup inner && inner.Reaches(group)) throw Refusal($"cannot have {inner}, because it would contain itself");
         }
         if (!ShouldProcess(group.Name, MyInvocation.MyCommand.Name)) return;
+        if (adds && holdsVMs) Array.ForEach(VM, vm => Differences.CheckVersion(vm.Row, "6.2", "VM groups"));
         var (record, keys) = (group.Current, members.Select(VMGroup.KeyOf));
         VMGroup.Records(group.ComputerName).Put(group.Name, record with { Members = [.. adds ? record.Members.Union(keys) : record.Members.Except(keys)] });
         PassThrough(group);

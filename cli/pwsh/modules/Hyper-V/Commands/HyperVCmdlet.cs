@@ -9,6 +9,8 @@ public abstract class HyperVCmdlet : CatalogueCmdlet
     {
         if (error.Code == "no-quorum")
             Personality.RecordDifference(Declaration.Name, "Only in hvlab do Hyper-V's cmdlets need quorum.");
+        if (error.Code == "cluster-stopped")
+            Personality.RecordDifference(Declaration.Name, "Only in hvlab do Hyper-V's cmdlets need a running cluster.");
         return error as VirtualizationException ?? new(error);
     }
 

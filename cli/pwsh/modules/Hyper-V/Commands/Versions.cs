@@ -43,7 +43,16 @@ namespace Microsoft.HyperV.PowerShell.Commands
             if (!Confirm(vm.Name, "Update-VMVersion", Force)) return;
             Run(vm.Name, _ =>
             {
-                vm.Api.Post($"/vms/{vm.Refresh().Str("name")}/upgrade");
+                var row = vm.Refresh();
+                try
+                {
+                    vm.Api.Post($"/vms/{row.Str("name")}/upgrade");
+                }
+                catch (HvlabException error) when (error.Code == "vm-saved")
+                {
+                    Personality.RecordDifference("Update-VMVersion", "Only hvlab refuses to update a saved VM.");
+                    throw;
+                }
                 vm.Refresh();
                 return vm;
             });

@@ -26,8 +26,18 @@ sealed record Computer(string Name, Api Api)
     /// <summary>Its VMs that match a name or wildcard pattern.</summary>
     public List<VirtualMachine> VMs(string pattern)
     {
-        var all = ClusterVMs();
-        var own = all.FindAll(vm => vm.ComputerName == Name && IsRegistered(vm));
+        List<VirtualMachine> all;
+        try
+        {
+            all = ClusterVMs();
+        }
+        catch (HvlabException error) when (error.Code == "cluster-stopped" && Personality.IsStrict)
+        {
+            // A stopped cluster has no configuration resource online, so a node knows no clustered VM.
+            if (Api.List($"/vms").Any(row => row.Str("node") == Name && IsRegistered(row))) throw;
+            all = [];
+        }
+        var own = all.FindAll(vm => vm.ComputerName == Name && IsRegistered(vm.Row));
         if (!Names.IsAll(pattern) && !own.Exists(vm => Names.Same(vm.Name, pattern)) && all.Find(vm => Names.Same(vm.Name, pattern)) is { } other
             && RequireRegistered(other) is var elsewhere)
             throw new HvlabException("unknown-vm",
@@ -37,9 +47,9 @@ sealed record Computer(string Name, Api Api)
     }
 
     /// <summary>Whether a VM's node knows it, which for a clustered VM takes an online configuration resource.</summary>
-    static bool IsRegistered(VirtualMachine vm) => vm.Row.Str("configuration_state") is not ("Offline" or "Failed");
+    static bool IsRegistered(JsonNode vm) => vm.Str("configuration_state") is not ("Offline" or "Failed");
 
-    public static VirtualMachine RequireRegistered(VirtualMachine vm) => IsRegistered(vm) ? vm : throw new HvlabException("unknown-vm",
+    public static VirtualMachine RequireRegistered(VirtualMachine vm) => IsRegistered(vm.Row) ? vm : throw new HvlabException("unknown-vm",
         $"no node knows VM '{vm.Name}' while its configuration resource is {vm.Row.Str("configuration_state")}: start that resource, or the group",
         ErrorCategory.ObjectNotFound, vm.Name);
 

@@ -54,6 +54,7 @@ public sealed partial class VirtualMachine : VirtualizationObject, ILoggedByName
         if (isDynamic && memory > row.Long("memory_bytes") && row.Long("memory_minimum") == 0) body["memory_minimum"] ??= MemoryMinimum;
         Commands.WindowsRefusals.CheckChange(this, body);
         Api.Patch($"/vms/{row.Str("name")}", body);
+        Differences.CheckChange(row, body);
     }
 
     static JsonNode ToJson(object value) => value switch
@@ -72,7 +73,17 @@ public sealed partial class VirtualMachine : VirtualizationObject, ILoggedByName
     public Guid VMId => Id;
     public override string ComputerName => Row.Str("node");
     public override bool IsDeleted => Unmodelled.Guard(() => inventory.Find(id)) == null;
-    public VMState State => StateOf(Row);
+
+    public VMState State
+    {
+        get
+        {
+            var row = Row;
+            Differences.CheckState(Api, row);
+            return StateOf(row);
+        }
+    }
+
     public bool IsClustered => Row.Bool("clustered");
     public string Notes => Row.Str("notes");
     public long ProcessorCount => Row.Long("processor_count");
