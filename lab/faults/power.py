@@ -41,7 +41,9 @@ async def _post_with_settled_votes(cluster: Client, route: str) -> None:
         before = await cluster.get("/quorum")
         try:
             await cluster.post(route)
-        except RequestRefused:
+        except RequestRefused as refusal:
+            if refusal.code == ErrorCode.CLUSTER_STOPPED:
+                raise  # no node takes the witness of a stopped cluster
             after = await cluster.get("/quorum")
             if _is_settled(before) and _is_settled(after) and after["index"] == before["index"]:
                 raise

@@ -3,6 +3,7 @@
 import asyncio
 
 from hvlab import Lab
+from lab.faults.power import VOTE_CHANGE_TIMEOUT_S
 
 TOPOLOGY = """
 name: power
@@ -50,6 +51,21 @@ async def test_shutdown_waits_for_a_change_of_the_witness(tmp_path, monkeypatch)
         await stopping
         # The node is Down as soon as it leaves. The event follows when that view is committed.
         await lab.expect(lambda now: lab.events(id=9024, node="node1"), within_s=60)
+
+
+async def test_shutdown_does_not_wait_for_the_witness_of_a_stopped_cluster(tmp_path, monkeypatch):
+    monkeypatch.setenv("HVLAB_HOME", str(tmp_path))
+    topology = """
+    name: power
+    networks: {lan: {subnet: 10.0.1.0/24}}
+    nodes: {node1: {}, node2: {}}
+    quorum: {witness: {share: witness}}
+    """
+    async with Lab(topology=topology) as lab:
+        await lab.run("cluster", "stop")
+
+        async with asyncio.timeout(VOTE_CHANGE_TIMEOUT_S / 2):
+            assert (await lab.run("power", "off", "node1"))["done"]
 
 
 async def is_changing(lab):
