@@ -137,13 +137,23 @@ class DiskAttachment:
                 await asyncio.sleep(RETRY_INTERVAL_S)
                 continue
             old, self._opened = self._opened, reopened
-            if self._server is not None:
-                await self._storage.run(self._server.serve(*reopened.disks))
-            if self._server is None or not self._server.is_stuck:
-                self._feed(VmDiskRecovered(self._vm))
-            if old is not None:
-                await self._storage.close(old)
+            await asyncio.shield(self._start_closing(self._replace_handles(old, reopened)))
             return
+
+    async def _replace_handles(self, old: OpenDisks | None, reopened: OpenDisks) -> None:
+        if self._server is not None:
+            await self._storage.run(self._server.serve(*reopened.disks))
+        if not self._is_closing and (self._server is None or not self._server.is_stuck):
+            self._feed(VmDiskRecovered(self._vm))
+        if old is not None:
+            await self._storage.close(old)
+
+    def _start_closing(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
+        """Run `work` in a task that `close` waits for, and that nothing cancels."""
+        closing = asyncio.create_task(work)
+        self._closing_tasks.add(closing)
+        closing.add_done_callback(self._closing_tasks.discard)
+        return closing
 
     def chains(self) -> list[Chain]:
         """Return the open disks, for a checkpoint. Raises `Refused` if they are being replaced."""
@@ -246,9 +256,7 @@ class DiskAttachment:
     def _finish_move(self, mover: StorageMover) -> None:
         """Close the abandoned location in the background, as its volume may be unavailable."""
         self._mover = None
-        closing = asyncio.create_task(mover.wait_closed())
-        self._closing_tasks.add(closing)
-        closing.add_done_callback(self._closing_tasks.discard)
+        self._start_closing(mover.wait_closed())
         if self._epoch:
             self.set_epoch(self._epoch)
 

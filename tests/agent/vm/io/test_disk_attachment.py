@@ -1,5 +1,6 @@
 """Guests with disks in real workers: disk I/O, faults, and migration without data loss."""
 
+import asyncio
 import os
 from dataclasses import replace
 from pathlib import Path
@@ -37,6 +38,7 @@ from tests.agent.io.machine import (
     E,
     connected,
 )
+from tests.agent.storage.vdisk.io.volume_model import ModelVhd
 from tests.agent.vm.io.disk_machines import (
     DATABASE,
     LEDGER,
@@ -325,6 +327,26 @@ async def test_stale_epoch_error_during_reopen_is_not_disk_loss(tmp_path: Path) 
         await more(here, 20)
 
         assert not [event for event in here.events if isinstance(event, VmDiskLost)]
+
+
+async def test_vm_that_stops_during_a_reopen_closes_its_old_handle(tmp_path, monkeypatch):
+    is_closing = asyncio.Event()
+    loop = asyncio.get_running_loop()
+    close = ModelVhd.close
+
+    async def close_the_first_slowly(disk):
+        if not is_closing.is_set():
+            loop.call_soon_threadsafe(is_closing.set)
+            await asyncio.sleep(1)
+        await close(disk)
+
+    async with nodes(tmp_path) as (here, _, volume):
+        await with_guest(here, LEDGER)
+        monkeypatch.setattr(ModelVhd, "close", close_the_first_slowly)
+        here.vms.set_holds(VM, NEXT, Hold.NONE)
+        await is_closing.wait()
+
+    assert volume.open_count == 0
 
 
 async def test_disk_request_during_migration_pause_is_rejected_and_reported_once(
