@@ -24,6 +24,7 @@ from agent.events import (
     VmFailed,
 )
 from agent.guests.disk_queue import BUFFERS_PAGE, FIRST_PRIVATE_PAGE, DiskOp
+from agent.storage.vdisk.io.server import DiskServer
 from protocol.names import (
     AttemptId,
     Epoch,
@@ -332,16 +333,23 @@ async def test_stale_epoch_error_during_reopen_is_not_disk_loss(tmp_path: Path) 
 async def test_vm_that_stops_during_a_reopen_closes_its_old_handle(tmp_path, monkeypatch):
     is_closing = asyncio.Event()
     loop = asyncio.get_running_loop()
+    is_stopping = asyncio.Event()  # on the disk loop
     close = ModelVhd.close
+    stop = DiskServer.stop
+
+    async def note_stop(server):
+        is_stopping.set()
+        await stop(server)
 
     async def close_the_first_slowly(disk):
         if not is_closing.is_set():
             loop.call_soon_threadsafe(is_closing.set)
-            await asyncio.sleep(1)
+            await is_stopping.wait()
         await close(disk)
 
     async with nodes(tmp_path) as (here, _, volume):
         await with_guest(here, LEDGER)
+        monkeypatch.setattr(DiskServer, "stop", note_stop)
         monkeypatch.setattr(ModelVhd, "close", close_the_first_slowly)
         here.vms.set_holds(VM, NEXT, Hold.NONE)
         await is_closing.wait()
