@@ -158,6 +158,7 @@ class Mirror:
                 return own
             last = own
             self.ui.page.wait_for_timeout(POLL_MS)
+        print("The console shows:", self.ui.page.get_by_role("alert").all_inner_texts())
         raise AssertionError("\n".join(map(str, sorted(differences.items()))) or "nothing changed")
 
 

@@ -9,6 +9,7 @@ from playwright.sync_api import expect
 from console import dialogs
 from protocol.vm_settings.adapter_list import ADAPTER_SETTINGS
 from tests.console.mirror import mirrored
+from tests.support.polling import wait_for
 
 TOPOLOGY = """\
 name: shown
@@ -424,6 +425,9 @@ def test_cluster_is_formed_and_destroyed(browser, tmp_path_factory):
         mirror.check("-ForceQuorum", "Force Cluster Start")
         ui.page.get_by_role("button", name="Heal All").first.click()
         mirror.check("hvlab fault restart node2", powershell=["no cmdlets"])
+        for observer in mirror.observers.values():
+            wait_for(observer.state, lambda state: state.get("./quorum.present") == 2)
+        mirror.everywhere("hvlab node weight node2 0")  # the forced quorum has ended
         ui.select("Nodes", "node2")
         ui.action("More Actions", "Evict")
         mirror.check("Remove-ClusterNode", "Evict")
