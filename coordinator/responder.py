@@ -27,7 +27,7 @@ The quorum holds without either, so the answer comes before the API's own timeou
 
 @dataclass(frozen=True, slots=True)
 class _Deferred:
-    """A response that waits for the newest view, then for a former witness disk or a new vote."""
+    """A response that waits for the newest view, a lease, a former witness disk or a new vote."""
 
     request: RequestId
     body: dict[str, object]
@@ -115,6 +115,8 @@ class Responder(Component):
             return False
         if state.now >= response.deadline:
             return True
+        if state.awaits_quorum:
+            return False  # the caller's next request could not place a VM
         node = response.added_node
         if node is not None and node in nodes_awaiting_vote(state):
             return state.committed_incarnation(node) is None

@@ -71,6 +71,7 @@ class Agent:
     """The agent's active view at its last report."""
 
     lease_s: float = 0.0
+    has_reported_lease: bool = False
     no_lease_since: float | None = None
     is_in_minority: bool = False
     """It reached no quorum when the view committed, and has had no lease since."""
@@ -280,6 +281,7 @@ class Agent:
         witness_changed = self.witness != pong.witness
         self.on_witness_status(pong.witness, now)
         if pong.lease_s > 0:
+            self.has_reported_lease = True
             self.is_in_minority = False
             self.no_lease_since = None
         elif self.no_lease_since is None:

@@ -91,6 +91,14 @@ def accepts_groups(state: CoreState, node: NodeName) -> bool:
     )
 
 
+def unavailable_reason(state: CoreState, node: NodeName) -> str:
+    """Return why a node that is Up accepts no groups."""
+    agent = state.agents.by_node(node)
+    if agent is not None and (state.awaits_quorum or state.lacks_lease(agent)):
+        return "has no lease"
+    return "is not connected to the coordinator"
+
+
 def check_accepts_vms(
     core_state: CoreState, node: NodeName, clustered: bool = True
 ) -> Declined | None:
@@ -104,6 +112,6 @@ def check_accepts_vms(
         windows_allows = state is NodeState.PAUSED and not clustered
         return Declined(NODE_STATE_CODES[state], message, is_lab_limit=windows_allows)
     if not accepts_groups(core_state, node):
-        message = f"Node {node} is not connected to the coordinator: wait, or choose another."
+        message = f"Node {node} {unavailable_reason(core_state, node)}: wait, or choose another."
         return Declined(ErrorCode.NODE_UNREACHABLE, message)
     return None

@@ -168,10 +168,8 @@ def is_in_service(need: Need, node: NodeName) -> Obstacle | None:
         reason = "is not Up"  # one reason for Down and Joining, so that a return logs no failure
         if node_state is NodeState.JOINING:
             remedy = f"wait until node {node} is Up"
-    elif agent is not None and state.lacks_lease(agent):
-        reason = "has no lease"
     else:
-        reason = "is not connected to the coordinator"
+        reason = capacity.unavailable_reason(state, node)
     return Obstacle(refusal, reason, remedy, hides_others=agent is None)
 
 

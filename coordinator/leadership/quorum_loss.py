@@ -13,11 +13,13 @@ from dataclasses import dataclass, replace
 from coordinator.eventlog import entries
 from coordinator.leadership import presence, staleness
 from coordinator.membership.shutdown import RunState, run_state
+from coordinator.membership.views import acked_by
 from coordinator.quorum import service
 from coordinator.quorum.arbitration import have_quorum_with_witness, vote_configs
 from coordinator.quorum.voters import (
     largest_side,
     leased_members,
+    responsive_members,
 )
 from coordinator.store.rows import CLUSTER
 from coordinator.txn.context import CoreContext
@@ -83,7 +85,10 @@ class QuorumMonitor:
             if cluster.quorum_lost:
                 context.writer.put(RecordQuorum(None))
             return
-        if self._missing_since is None:
+        # A new cluster has no quorum to lose while its nodes wait for the grants of their former
+        # cluster to expire. Only they know how long that takes.
+        is_forming = row.held is None and responsive_members(state) - acked_by(state, row.view)
+        if self._missing_since is None or is_forming:
             self._missing_since = state.now
         side = largest_side(state)
         wait_s = state.lease_wait_s + _arbitration_s(state, side)

@@ -73,10 +73,18 @@ def shown_state(state: CoreState, node: NodeName) -> NodeState:
     ):
         return NodeState.DOWN
     node_state = state.node_state(node)
+    if agent is not None and node_state is NodeState.UP and _awaits_first_lease(state, agent):
+        return NodeState.JOINING
     if node_state is NodeState.PAUSED and agent is not None and state.cache.is_strict:
         # After a restart, a script waits for Paused, and expects its resume to make the node Up.
         return node_state if _has_joined(state, agent) else NodeState.JOINING
     return node_state
+
+
+def _awaits_first_lease(state: CoreState, agent: Agent) -> bool:
+    """Return whether a starting cluster still refuses VMs, because no lease has been reported."""
+    is_starting = agent.has_reported and not agent.has_reported_lease
+    return is_starting and state.awaits_quorum and not state.is_split
 
 
 def with_lists(state: CoreState, facts: NodeFacts) -> Node:
