@@ -58,7 +58,9 @@ class LinkMeter:
     @property
     def batch_pages(self) -> int:
         """The batch size for a slow link. A short batch sees the guest's latest writes."""
-        return batch_pages(max(1, int(self._bytes_per_s)), PAGE_BYTES, STAGED_PAGES_MAX)
+        # The unfinished measurement already shows a least rate, which may exceed the last result.
+        bytes_per_s = max(self._bytes_per_s, self._window_bytes / WINDOW_S, 1)
+        return batch_pages(int(bytes_per_s), PAGE_BYTES, STAGED_PAGES_MAX)
 
     @property
     def unsent_bytes_max(self) -> int:

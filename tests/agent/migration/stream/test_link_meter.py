@@ -35,3 +35,13 @@ def test_link_that_slows_down_gets_short_batches_and_few_unsent_bytes():
     assert meter.is_slow
     assert meter.batch_pages == 30
     assert meter.unsent_bytes_max == pytest.approx(250_000, abs=1)
+
+
+def test_batches_grow_before_the_first_measurement_ends():
+    meter = LinkMeter(2, 0.0)
+    assert meter.batch_pages == 30
+
+    meter.on_sent(5 * MIB, 0.005)
+
+    assert meter.is_slow
+    assert meter.batch_pages == 128

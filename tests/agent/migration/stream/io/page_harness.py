@@ -94,6 +94,7 @@ def path(
     checked: bool = True,
     encoders: Sequence[Encoder] = (),
     starts: bool = True,
+    round_trip_s: float | None = None,
 ) -> Iterator[Path]:
     """With `starts=False` the receivers do not run until `start` is called."""
     arrivals: queue.Queue[StreamEvent] = queue.Queue()
@@ -114,7 +115,14 @@ def path(
         ]
         socks = [here for here, _ in pairs]
         with closing(
-            PageSender(socks, source, ATTEMPT, checked=checked, encoders=encoders)
+            PageSender(
+                socks,
+                source,
+                ATTEMPT,
+                checked=checked,
+                encoders=encoders,
+                round_trip_s=round_trip_s,
+            )
         ) as sender:
             way = Path(source, target, sender, receivers, arrivals)
             if starts:

@@ -178,6 +178,22 @@ def test_pages_rejected_by_batch_filter_are_not_sent() -> None:
         assert way.target.array[:, 0].tolist() == [5] * 100 + [0] * 480 + [5] * 20
 
 
+def test_batches_follow_the_measured_rate_within_the_first_16_mib():
+    sizes = []
+
+    def record(batch):
+        sizes.append(batch.pages)
+        return batch
+
+    with path(4096, checked=False, round_trip_s=0.0) as way:
+        way.source.array[:] = 5
+        stop = threading.Event()
+        way.sender.send_round(0, all_pages(4096), zero_check=False, stop=stop, ready=record)
+
+    assert sum(sizes) == 4096
+    assert len(set(sizes)) > 2, "the initial guess alone gives one size and its remainder"
+
+
 def wide_pair() -> SocketPair:
     """Return a TCP pair whose send buffer holds everything that the test sends."""
     here, there = tcp_pair()
