@@ -17,6 +17,7 @@ from san.medium import Failure, MediumFailed
 from san.reservation_record import BadRecord, ReservationRecord, read_record, write_record
 
 KEEP_SIZE, PUNCH_HOLE = 0x01, 0x02
+ZERO_RANGE = 0x10
 BUFFERS_MAX = 512  # per call; the kernel's limit is 1024 (IOV_MAX)
 # Missing if Python was built for an old libc, as conda-forge's is.
 HAS_RWF_FLAGS = hasattr(os, "RWF_DSYNC") and hasattr(os, "RWF_NOWAIT")
@@ -186,10 +187,16 @@ class LunFile:
 
     def punch(self, lba: int, blocks: int) -> None:
         """Deallocate the blocks. They then read as zeros."""
+        self._clear(PUNCH_HOLE, lba, blocks)
+
+    def zero(self, lba: int, blocks: int) -> None:
+        """Allocate the blocks as zeros, without writing them if the file system can do that."""
+        self._clear(ZERO_RANGE, lba, blocks)
+
+    def _clear(self, mode: int, lba: int, blocks: int) -> None:
         self._check_synced()
         offset, length = lba * self.block_bytes, blocks * self.block_bytes
-        mode = PUNCH_HOLE | KEEP_SIZE
-        if not length or _libc.fallocate(self._file, mode, offset, length) == 0:
+        if not length or _libc.fallocate(self._file, mode | KEEP_SIZE, offset, length) == 0:
             return
         code = ctypes.get_errno()
         if code not in (errno.EOPNOTSUPP, errno.ENOSYS):

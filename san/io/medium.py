@@ -26,6 +26,9 @@ INLINE_READ_BYTES_MAX = 64 << 10
 # A removed file is detected within this many reads and writes, and by every flush.
 PRESENCE_CHECK_INTERVAL = 64
 
+ZERO_RANGE_BYTES_MIN = 4 << 20
+"""Shorter runs of zeros are really written, which makes small durable writes to them faster."""
+
 
 class Medium:
     """A unit's file and write log. Methods block and may be called from any thread."""
@@ -112,6 +115,9 @@ class Medium:
     def _fill(self, lba: int, blocks: int, pattern: bytes) -> None:
         self.file.check_present()
         block_bytes = self.file.block_bytes
+        if not any(pattern) and blocks * block_bytes >= ZERO_RANGE_BYTES_MIN:
+            self.file.zero(lba, blocks)
+            return
         block = pattern or bytes(block_bytes)
         chunk_blocks = min(blocks, CHUNK_BYTES // block_bytes)
         piece = memoryview(block * chunk_blocks)

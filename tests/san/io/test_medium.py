@@ -7,7 +7,7 @@ import pytest
 
 from protocol.scsi.persistent import Kind as ReservationKind
 from san.io.lun_file import LunFile
-from san.io.medium import Medium
+from san.io.medium import ZERO_RANGE_BYTES_MIN, Medium
 from san.io.write_log import KeysEntry, Kind, WriteEntry, WriteLog, read_write_log
 from san.medium import (
     AbortTasks,
@@ -60,6 +60,19 @@ def test_write_fill_and_unmap_are_executed_and_logged(medium: Medium, tmp_path: 
         (Kind.UNMAP, writer, 7, 3, 2),
         (Kind.UNMAP, writer, 7, 9, 1),
     ]
+
+
+@pytest.mark.parametrize("pattern", [b"", bytes(512), bytes(511) + b"x"], ids=["none", "0", "x"])
+def test_long_fill_replaces_exactly_its_blocks(tmp_path, pattern):
+    blocks = ZERO_RANGE_BYTES_MIN // 512 + 1
+    path = tmp_path / "lun"
+    path.write_bytes(ONES * (blocks + 2))
+
+    with LunFile.open(path) as file:
+        Medium(0, file).execute(FillMedium(1, blocks, pattern, 0), A)
+        file.flush()
+
+    assert path.read_bytes() == ONES + (pattern or bytes(512)) * blocks + ONES
 
 
 def test_compare_reports_first_mismatching_block(medium: Medium) -> None:

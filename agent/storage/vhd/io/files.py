@@ -8,6 +8,7 @@ from typing import Any, Protocol
 
 import numpy as np
 
+from agent.storage.vhd.footer import SECTOR_BYTES
 from protocol.names import Epoch, NodeName, VmName, VolumeName
 from protocol.vm_files import VhdPath
 
@@ -112,7 +113,9 @@ async def run_all(operations: Sequence[Coroutine[Any, Any, None]]) -> None:
 
 
 def is_blank(content: bytes | memoryview) -> bool:
-    return not np.frombuffer(content, np.uint8).any()
+    values = np.frombuffer(content, np.uint8)
+    # `any` reads to the end, whatever it finds, and most data shows itself at once.
+    return not (values[:SECTOR_BYTES].any() or values.any())
 
 
 def allocated_ranges(fd: int) -> list[range]:

@@ -219,11 +219,12 @@ async def copy_ranges(
     done, total = 0, sum(map(len, ranges))
 
     async def copy_chunk(part: range) -> None:
-        content = await read_bytes(source, part.start, len(part))
+        content = memoryview(bytearray(len(part)))
+        await source.read_into(part.start, content)
         if not is_blank(content) or not is_blank(
             await read_bytes(destination, part.start, len(part))
         ):
-            await destination.write(part.start, [memoryview(content)])
+            await destination.write(part.start, [content])
 
     def on_copied(part: range) -> None:
         nonlocal done
