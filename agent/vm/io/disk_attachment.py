@@ -127,7 +127,7 @@ class DiskAttachment:
                     )
                 reopened = await asyncio.shield(self._opening)
             except asyncio.CancelledError:
-                self._opening.cancel()  # nothing else would close it
+                self._abandon(self._opening)
                 raise
             except (ClusterError, OSError) as error:
                 is_fatal = isinstance(error, FATAL_ERRORS)
@@ -139,6 +139,12 @@ class DiskAttachment:
             old, self._opened = self._opened, reopened
             await asyncio.shield(self._start_closing(self._replace_handles(old, reopened)))
             return
+
+    def _abandon(self, opening: asyncio.Task[OpenDisks]) -> None:
+        """Cancel an open, or close its disks if it has already succeeded."""
+        if not opening.cancel() and not opening.cancelled() and opening.exception() is None:
+            self._opening = None
+            self._start_closing(self._storage.close(opening.result()))
 
     async def _replace_handles(self, old: OpenDisks | None, reopened: OpenDisks) -> None:
         if self._server is not None:

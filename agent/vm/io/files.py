@@ -9,10 +9,12 @@ folder (`VmSpec.folder`). Each node also keeps the configurations of its open VM
 folder; these back the group's "Virtual Machine Configuration" resource.
 """
 
+import asyncio
 import contextlib
 import os
-from collections.abc import Coroutine, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -95,11 +97,30 @@ class VmStorage:
             )
         files = VmDisks(self._volumes, vm, epoch, spec, frozen, keeps_content)
         if boot:
-            return await self.thread.run(files.boot())
+            return await self._run_open(files.boot)
         if spec.saved is not None:
-            return await self.thread.run(files.resume())
+            return await self._run_open(files.resume)
         # The guest has had the files open all along, and a migration's blackout must be short.
-        return await self.thread.run(files.open(self._prepared.get(vm)))
+        return await self._run_open(partial(files.open, self._prepared.get(vm)))
+
+    async def _run_open(self, opening: Callable[[], Awaitable[OpenDisks]]) -> OpenDisks:
+        """Like `run`, but close the disks if a cancellation reaches the disk thread too late."""
+        opened: OpenDisks | None = None
+
+        async def open_disks() -> OpenDisks:
+            nonlocal opened
+            opened = await opening()
+            return opened
+
+        async def close_if_opened() -> None:
+            if opened is not None:
+                await opened.close()
+
+        try:
+            return await self.run(open_disks())
+        except asyncio.CancelledError:
+            await asyncio.shield(self.run(close_if_opened()))
+            raise
 
     async def prepare(self, vm: VmName, epoch: Epoch, spec: VmSpec) -> None:
         """Do what an incoming VM's `open` can do before the pause. Call `end_preparation` later."""
@@ -117,7 +138,12 @@ class VmStorage:
 
         Raises like `open`, and then leaves no new file.
         """
-        return await self.run(VmDisks(self.volumes, vm, epoch, spec).add(disk))
+        files = VmDisks(self.volumes, vm, epoch, spec)
+
+        async def add() -> OpenDisks:
+            return OpenDisks(epoch, (await files.add(disk),))
+
+        return (await self._run_open(add)).disks[0]
 
     async def check_paths_free(self, vm: VmName, spec: VmSpec) -> None:
         """Raise `FileExists` if the location in `spec` has a file where the VM needs one."""
@@ -133,7 +159,7 @@ class VmStorage:
         if self.thread is None or self._volumes is None:
             raise Refused(f"{vm} cannot be moved: this node has no shared storage.")
         files = VmDisks(self._volumes, vm, epoch, replace(spec, has_layers=False))
-        return await self.thread.run(files.create(copied))
+        return await self._run_open(partial(files.create, copied))
 
     async def copy_frozen(self, vm: VmName, epoch: Epoch, old: VmSpec, new: VmSpec) -> Tree:
         """Copy a running VM's checkpoints and the disks below them, and return their tree."""

@@ -39,7 +39,7 @@ from tests.agent.io.machine import (
     E,
     connected,
 )
-from tests.agent.storage.vdisk.io.volume_model import ModelVhd
+from tests.agent.storage.vdisk.io.volume_model import ModelVhd, ModelVolume
 from tests.agent.vm.io.disk_machines import (
     DATABASE,
     LEDGER,
@@ -353,6 +353,37 @@ async def test_vm_that_stops_during_a_reopen_closes_its_old_handle(tmp_path, mon
         monkeypatch.setattr(ModelVhd, "close", close_the_first_slowly)
         here.vms.set_holds(VM, NEXT, Hold.NONE)
         await is_closing.wait()
+
+    assert volume.open_count == 0
+
+
+@pytest.mark.parametrize("turns", range(5))
+async def test_newer_epoch_just_as_a_reopen_completes_leaves_no_handle_open(
+    tmp_path, monkeypatch, turns
+):
+    loop = asyncio.get_running_loop()
+    open_vhd = ModelVolume.open_vhd
+    is_newest_open = asyncio.Event()
+
+    def raise_epoch_after(turns):
+        if turns:
+            loop.call_soon(raise_epoch_after, turns - 1)
+        else:
+            here.vms.set_holds(VM, NEXT + 1, Hold.NONE)
+
+    async def open_and_raise_epoch(model, volume, path, vm, epoch, *args, **options):
+        if epoch == NEXT:
+            loop.call_soon_threadsafe(raise_epoch_after, turns)
+        else:
+            loop.call_soon_threadsafe(is_newest_open.set)
+        return await open_vhd(model, volume, path, vm, epoch, *args, **options)
+
+    async with nodes(tmp_path) as (here, _, volume):
+        await with_guest(here, LEDGER)
+        monkeypatch.setattr(ModelVolume, "open_vhd", open_and_raise_epoch)
+        here.vms.set_holds(VM, NEXT, Hold.NONE)
+        await is_newest_open.wait()
+        await more(here, 20)
 
     assert volume.open_count == 0
 
