@@ -19,9 +19,9 @@ from protocol.disks import DiskId
 from protocol.names import NodeName
 
 FOLLOW_UP_TIMEOUT_S = 45.0
-"""How long an answer waits for a former witness disk to return, or for a new node's vote.
+"""How long an answer waits for a lease, a former witness disk or a new node's vote.
 
-The quorum holds without either, so the answer comes before the API's own timeout.
+The view is committed by then, so the answer comes before the API's own timeout.
 """
 
 

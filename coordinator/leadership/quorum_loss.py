@@ -87,7 +87,9 @@ class QuorumMonitor:
             return
         # A new cluster has no quorum to lose while its nodes wait for the grants of their former
         # cluster to expire. Only they know how long that takes.
-        is_forming = row.held is None and responsive_members(state) - acked_by(state, row.view)
+        is_forming = row.held is None and bool(
+            responsive_members(state) - acked_by(state, row.view)
+        )
         if self._missing_since is None or is_forming:
             self._missing_since = state.now
         side = largest_side(state)

@@ -27,7 +27,7 @@ INLINE_READ_BYTES_MAX = 64 << 10
 PRESENCE_CHECK_INTERVAL = 64
 
 ZERO_RANGE_BYTES_MIN = 4 << 20
-"""Shorter runs of zeros are really written, which makes small durable writes to them faster."""
+"""Shorter runs are written, because a write to an unwritten extent also updates metadata."""
 
 
 class Medium:

@@ -58,7 +58,7 @@ class LinkMeter:
     @property
     def batch_pages(self) -> int:
         """The batch size for a slow link. A short batch sees the guest's latest writes."""
-        # The unfinished measurement already shows a least rate, which may exceed the last result.
+        # The bytes of the current window give a lower bound for the rate before the window ends.
         bytes_per_s = max(self._bytes_per_s, self._window_bytes / WINDOW_S, 1)
         return batch_pages(int(bytes_per_s), PAGE_BYTES, STAGED_PAGES_MAX)
 

@@ -142,7 +142,9 @@ class DiskAttachment:
 
     def _abandon(self, opening: asyncio.Task[OpenDisks]) -> None:
         """Cancel an open, or close its disks if it has already succeeded."""
-        if not opening.cancel() and not opening.cancelled() and opening.exception() is None:
+        if not opening.done():
+            opening.cancel()
+        elif not opening.cancelled() and opening.exception() is None:
             self._opening = None
             self._start_closing(self._storage.close(opening.result()))
 

@@ -169,7 +169,7 @@ class SendChannel:
             if self._is_encoding:
                 yield from page_runs.batches(batch, self._encode_pages_max)
             elif self._meter and self._is_link_slow(job) and not self._is_unallocated(batch):
-                # The batch is longer than a measurement, so the meter is asked again for each part.
+                # The measured rate changes within a batch, so read it again for each part.
                 for part in page_runs.batches(batch, STAGED_PAGES_MAX):
                     yield from page_runs.batches(part, self._meter.batch_pages)
             else:

@@ -114,7 +114,7 @@ async def run_all(operations: Sequence[Coroutine[Any, Any, None]]) -> None:
 
 def is_blank(content: bytes | memoryview) -> bool:
     values = np.frombuffer(content, np.uint8)
-    # `any` reads to the end, whatever it finds, and most data shows itself at once.
+    # `any` does not short-circuit, so check the first sector before the rest.
     return not (values[:SECTOR_BYTES].any() or values.any())
 
 
