@@ -51,6 +51,19 @@ CAN_POST_COPY = probe_support(choose_tracker()[0]).has_postcopy
 MEMORY_BYTES = 160 << 20
 DIRTIER = "while :; do dd if=/dev/zero of=/tmp/hot bs=1M count=8 conv=notrunc; done 2>/dev/null &"
 
+CRAWLING_POLICY = """
+from dataclasses import replace
+
+from agent.policies.auto_converge import AutoConverge
+
+class Crawling(AutoConverge):
+    name = "lab.crawling"
+
+    def decide(self, seen):
+        return replace(super().decide(seen), rate_bytes_per_s=1_000_000)
+"""
+"""Auto-converge whose throttled rounds take seconds. At full speed, a poll can miss them all."""
+
 ALL_FAULTS = list(
     itertools.product(
         ("before-pause", "in-pause", "after-commit"),
@@ -74,7 +87,9 @@ class Session:
 @pytest.fixture(scope="module")
 def session(tmp_path_factory):
     folder = tmp_path_factory.mktemp("linux")
-    cli = Cli(folder, TOPOLOGY)
+    policy_file = folder / "crawling.py"
+    policy_file.write_text(CRAWLING_POLICY)
+    cli = Cli(folder, f"{TOPOLOGY}policies: [{policy_file}]\n")
     with cli.running():
         cli.data(
             *("vm", "create", VM, "--guest", "linux", "--memory", str(MEMORY_BYTES)),
@@ -134,8 +149,8 @@ async def test_session_survives_every_migration_option(lab):
 async def test_cancel_ends_the_throttle_of_auto_converge(lab):
     shell = await lab.shell()
     worker = await lab.worker_on((await lab.vm(VM))["node"])
-    policy = "auto-converge:initial=0.5,most=0.5,threshold=0.000001,patience=1"
-    await shell.run(DIRTIER)
+    policy = "lab.crawling:initial=0.5,most=0.5,threshold=0.000001,patience=1"
+    await shell.run(DIRTIER.replace("/dev/zero", "/dev/urandom"))  # zero pages take no time
 
     attempt = await lab.begin(policy=policy, downtime="10us", rate="60MB/s")
     await wait_until("the guest was not throttled", lambda: worker.control.throttle == 0.5)
