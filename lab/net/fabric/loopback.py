@@ -22,6 +22,7 @@ from lab.net.relay.plan import (
     loopback_warnings,
     relayed_networks,
 )
+from lab.net.tcp_table import tcp_sockets
 from lab.net.vmswitch.config import GuestNetwork
 from lab.topology.topology import Topology
 
@@ -125,7 +126,7 @@ class Loopback:
         return loopback_warnings(topology)
 
     def allocate(self, topology: Topology, home: Home) -> Layout:
-        """Reserve a second octet that no lab of this home uses and on which every port is free.
+        """Reserve a second octet that no other lab uses and on which every port is free.
 
         A lab that is resumed gets its previous octet if possible.
         """
@@ -146,6 +147,8 @@ class Loopback:
                 layout = lay_out(topology, octet, self.ports)
                 if in_use := first_in_use(_sockets(layout)):
                     busy.add(in_use)
+                    continue
+                if _has_listener(octet):
                     continue
                 reservation.write_text(topology.name, encoding="utf-8")
                 return layout
@@ -193,6 +196,14 @@ def _in_use(home: Home, lab: str, starting_lab: str) -> bool:
     except LabError:
         return True
     return record is not None or home.is_starting(lab)
+
+
+def _has_listener(octet: int) -> bool:
+    """Find a running lab of any home. Trying our ports misses it if the kernel chooses some."""
+    return any(
+        is_listener and address.startswith(f"127.{octet}.")
+        for _peer, (address, _port), is_listener in tcp_sockets().values()
+    )
 
 
 def _sockets(layout: Layout) -> Iterator[tuple[str, str, int]]:

@@ -6,13 +6,10 @@ address, so a port passes only if no other user's connection could be the one be
 
 import contextlib
 import os
-import socket
-import sys
 from collections.abc import Mapping
-from pathlib import Path
 
+from lab.net.tcp_table import tcp_sockets
 from protocol.io.owner_gate import OwnerGate
-from protocol.io.peer_owner import TCP_LISTEN, Endpoint
 
 
 class ListedClients:
@@ -30,7 +27,7 @@ class ListedClients:
             for known_inode, port in self._admitted.items()
             if known_inode in sockets
         }
-        listed, refused = _connections(), set()
+        listed, refused = tcp_sockets(), set()
         for inode in sockets.keys() - self._admitted.keys():
             if inode in listed:
                 peer, local, is_listener = listed[inode]
@@ -47,18 +44,3 @@ class ListedClients:
             name = os.getxattr(f"/proc/{self._pid}/fd/{fd}", "system.sockprotoname")
             return name.startswith(b"TCP")
         return False
-
-
-def _connections() -> dict[int, tuple[Endpoint, Endpoint, bool]]:
-    """Return the peer and local address of each TCP socket, and whether it listens, by inode."""
-    rows = map(str.split, Path("/proc/net/tcp").read_text(encoding="ascii").splitlines()[1:])
-    return {
-        int(row[9]): (_endpoint(row[2]), _endpoint(row[1]), int(row[3], 16) == TCP_LISTEN)
-        for row in rows
-        if row[9] != "0"
-    }
-
-
-def _endpoint(text: str) -> Endpoint:
-    address, _, port = text.partition(":")
-    return socket.inet_ntoa(int(address, 16).to_bytes(4, sys.byteorder)), int(port, 16)

@@ -102,6 +102,17 @@ def test_octet_with_a_port_in_use_is_skipped(home: Home) -> None:
         assert take(home, demo, ports) != octet
 
 
+@pytest.mark.live
+@pytest.mark.parametrize("ports", [Ports(), Ports.any()], ids=["fixed", "chosen"])
+def test_octet_of_a_running_lab_of_another_home_is_skipped_whatever_its_ports(home, ports):
+    """Otherwise one lab takes the ports of the other's node while that is off."""
+    demo = builtin("demo")
+    octet = take(home, demo, ports)
+
+    with socket.create_server((f"127.{octet}.1.250", 0)):
+        assert take(home, demo, ports) != octet
+
+
 @pytest.mark.parametrize(
     ("which", "kind"),
     [("heartbeat", "UDP"), ("control", "TCP"), ("migration", "TCP"), ("api", "TCP")],
