@@ -46,12 +46,21 @@ def _begin(destination: Path, stack: contextlib.ExitStack) -> Path:
         if not parent.exists():
             parent.mkdir(exist_ok=True)
             stack.callback(_remove_if_empty, parent)
-    staging = Path(tempfile.mkdtemp(prefix=PREFIX, dir=destination.parent))
-    with contextlib.suppress(OSError):  # on a file system without locks, leftovers stay
-        stack.enter_context(_locked(staging))
-    (staging / MARKER).touch(0o600)
+    staging = _create_staging(destination.parent, stack)
     (staging / destination.name).mkdir(0o700)
     return staging
+
+
+def _create_staging(parent: Path, stack: contextlib.ExitStack) -> Path:
+    while True:
+        staging = Path(tempfile.mkdtemp(prefix=PREFIX, dir=parent))
+        with contextlib.suppress(OSError):  # on a file system without locks, leftovers stay
+            stack.enter_context(_locked(staging))
+        try:
+            (staging / MARKER).touch(0o600)
+        except FileNotFoundError:
+            continue  # another export took the empty folder for a leftover
+        return staging
 
 
 def _commit(built: Path, destination: Path) -> None:
@@ -70,6 +79,7 @@ def _check_free(destination: Path) -> None:
 
 def _remove_leftovers(parent: Path) -> None:
     for staging in parent.glob(f"{PREFIX}*"):
+        _remove_if_empty(staging)  # its node ended before it set the marker, or after removing it
         with contextlib.suppress(OSError):
             if (staging / MARKER).exists():  # without it, the folder may be about to be locked
                 with _locked(staging):

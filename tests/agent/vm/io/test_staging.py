@@ -42,6 +42,27 @@ async def test_leftover_of_a_killed_node_is_removed_but_not_a_running_export(tmp
     assert names(tmp_path) == ["sql", "web", "web/disk1.vhd"]
 
 
+async def test_leftover_that_has_no_marker_yet_or_any_more_is_removed(tmp_path):
+    (tmp_path / f"{PREFIX}killed").mkdir()
+
+    await export(tmp_path / "web")
+
+    assert names(tmp_path) == ["web", "web/disk1.vhd"]
+
+
+async def test_export_goes_on_if_another_takes_its_new_folder_for_a_leftover(tmp_path, monkeypatch):
+    def remove_before_the_lock(*_args):
+        monkeypatch.undo()
+        (staging,) = tmp_path.iterdir()
+        staging.rmdir()
+
+    monkeypatch.setattr("fcntl.flock", remove_before_the_lock)
+
+    await export(tmp_path / "web")
+
+    assert names(tmp_path) == ["web", "web/disk1.vhd"]
+
+
 async def test_finished_export_in_a_folder_named_like_a_leftover_is_kept(tmp_path):
     await export(tmp_path / f"{PREFIX}old/web")
 
