@@ -167,6 +167,8 @@ class VolumeEvents:
         key = (agent.incarnation, row.id)
         if key not in self._access and status.access is VolumeAccess.QUEUED and row.epoch <= 1:
             return  # the first owner is still mounting a new volume, so no I/O is interrupted
+        if key not in self._access and status.access not in USABLE and _is_starting(state):
+            return  # a new leader has not seen the planned release
         before = self._access.get(key, VolumeAccess.DIRECT)
         self._access[key] = status.access
         if status.access is before:
@@ -192,6 +194,14 @@ class VolumeEvents:
         if status.epoch > release.epoch and status.access in USABLE:
             release.reconnected.add(agent.incarnation)
         return agent.incarnation not in release.reconnected
+
+
+def _is_starting(state: CoreState) -> bool:
+    """Return whether an operator has just started the stopped cluster."""
+    cluster = state.cache.cluster
+    if cluster is None or cluster.started_at is None:
+        return False
+    return state.steady < cluster.started_at + PLANNED_PAUSE_S
 
 
 def _access_entry(
