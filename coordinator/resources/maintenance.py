@@ -54,13 +54,13 @@ class MaintainDiskPlan(Operation[MaintainDisk]):
                 return refusal
             if not vm.on:
                 continue
-            if not by_action:
-                running.append(replace(vm, on=False, waiting=""))
-            elif refusal := preconditions.check_no_storage_move(vm):
+            if by_action and (refusal := preconditions.check_no_storage_move(vm)):
                 return refusal
-            else:
-                running.append(offline_row(core_state, vm))
-        part = running[: PART_ROWS // 2]
+            running.append(vm)
+        part = [
+            offline_row(core_state, vm) if by_action else replace(vm, on=False, waiting="")
+            for vm in running[: PART_ROWS // 2]
+        ]
         puts = [(vm_key(vm.name), vm.data()) for vm in part]
         for vm in part:  # a move ends with the start on the target, which will not come
             puts += group_puts(core_state, replace(core_state.cache.group(vm.name), move_to=None))

@@ -16,6 +16,8 @@ from pathlib import Path
 from protocol.io.clock import boot_id as boot_id
 from protocol.io.machine_memory import machine_memory
 
+STAT_BYTES_MAX = 4096
+
 FREEZERS = {
     "": ("/sys/fs/cgroup", "cgroup.events", "frozen 1"),
     "freezer": ("/sys/fs/cgroup/freezer", "freezer.state", "FROZEN"),
@@ -66,7 +68,9 @@ def cpu_times() -> CpuTimes:
 def stat(pid: int) -> Stat | None:
     """Read /proc/PID/stat. Return None if the process is gone."""
     try:
-        text = Path(f"/proc/{pid}/stat").read_text(encoding="utf-8", errors="replace")
+        # A scan does this for every process, and pathlib and a buffer would take most of its time.
+        with open(f"/proc/{pid}/stat", "rb", buffering=0) as file:  # noqa: PTH123
+            text = file.read(STAT_BYTES_MAX).decode(errors="replace")
     except OSError:
         return None
     # The command name is in parentheses and may itself contain parentheses.

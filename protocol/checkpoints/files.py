@@ -21,6 +21,7 @@ RESCUE_REMEDY = (
 
 FOLDER = "checkpoints"
 TREE_FILE = "tree.json"
+_SCHEMA = Schema(1)
 _LAYER_NAME = re.compile(r"[0-9]{1,19}-[0-9]{1,3}\.avhd")
 _FILE = re.compile(
     rf"[^/]/{FOLDER}/(tree\.json|{_LAYER_NAME.pattern}|[0-9]+/(memory\.vhd|state\.json))$", re.I
@@ -68,7 +69,7 @@ def parse_tree(text: str, path: str) -> Tree:
         if not isinstance(data, dict) or len(text) > TREE_BYTES_MAX:
             raise ValueError(f"expected an object of at most {TREE_BYTES_MAX} bytes")
         tree: Tree = from_plain(Tree, {key: data[key] for key in data.keys() - {"format"}})
-        Schema(1).serializer(Tree).pack(tree)
+        _SCHEMA.serializer(Tree).pack(tree)
         _check_references(tree)
     except (ValueError, OverflowError, BadFrame) as error:
         raise DamagedTree(f"{path} is damaged: {error}.") from error
