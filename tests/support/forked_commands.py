@@ -3,9 +3,11 @@
 A new interpreter spends a second on imports, and the live tests run hundreds of commands.
 """
 
+import contextlib
 import functools
 import multiprocessing
 import os
+import socket
 import subprocess
 import sys
 import tempfile
@@ -50,13 +52,46 @@ def run_hvlab(*args, env=os.environ):
         return subprocess.CompletedProcess(argv, code, stdout.read_text(), stderr.read_text())
 
 
-def _main(argv, env, stdout, stderr):
-    from lab.start import main
+@contextlib.contextmanager
+def talk_to_hvlab(*args, env, cwd):
+    """Yield the input and the output of `hvlab ARGS`. Then end its input, and wait for it."""
+    start_server()
+    ours, theirs = socket.socketpair()
+    with ours, tempfile.NamedTemporaryFile("r", prefix="hvlab-command-") as stderr:
+        with theirs:
+            arguments = (["hvlab", *args], env, cwd, theirs, Path(stderr.name))
+            context = multiprocessing.get_context("forkserver")
+            process = context.Process(target=_main_on_socket, args=arguments)
+            process.start()
+        try:
+            with ours.makefile("w") as stdin, ours.makefile("r") as stdout:
+                yield stdin, stdout
+        finally:
+            ours.close()
+            process.join()
+            process.close()
+            sys.stderr.write(stderr.read())
 
+
+def _main_on_socket(argv, env, cwd, link, stderr):
+    with link, stderr.open("ab") as errors:
+        for descriptor, file in enumerate((link, link, errors)):
+            os.dup2(file.fileno(), descriptor)
+    sys.stdin = os.fdopen(0)  # multiprocessing has replaced it with /dev/null
+    _run(argv, env, cwd)
+
+
+def _main(argv, env, stdout, stderr):
     for descriptor, path in enumerate((Path(os.devnull), stdout, stderr)):
         with path.open("a+b") as file:
             os.dup2(file.fileno(), descriptor)
-    os.chdir(ROOT)
+    _run(argv, env, ROOT)
+
+
+def _run(argv, env, cwd):
+    from lab.start import main
+
+    os.chdir(cwd)
     os.environ.clear()
     os.environ.update(env)
     sys.argv = argv

@@ -8,6 +8,7 @@ import sys
 
 from tests.compatibility.pins import ROOT, key_paths
 from tests.support.environment import without_settings
+from tests.support.forked_commands import talk_to_hvlab
 from tests.support.polling import attempts
 
 TIMEOUT_S = 60.0
@@ -35,15 +36,16 @@ def environment(folder):
 class Batch:
     """A running `hvlab batch --json`. `seen` collects the lines to compare with the pinned ones."""
 
-    def __init__(self, process):
-        self._process = process
+    def __init__(self, stdin, stdout):
+        self._stdin = stdin
+        self._stdout = stdout
         self.seen = set()
 
     def ask(self, line):
         """Return the exit code and the output of a command."""
-        self._process.stdin.write(f"{line}\n")
-        self._process.stdin.flush()
-        reply = json.loads(self._process.stdout.readline())
+        self._stdin.write(f"{line}\n")
+        self._stdin.flush()
+        reply = json.loads(self._stdout.readline())
         return reply["exit"], reply["answer"]
 
     def note(self, label, data):
@@ -95,6 +97,10 @@ def _command_of(line):
 @contextlib.contextmanager
 def batch(folder, prefix=()):
     """Start a batch in `folder`, through the command `prefix`. Its labs end with it."""
+    if not prefix:
+        with talk_to_hvlab("batch", "--json", env=environment(folder), cwd=folder) as streams:
+            yield Batch(*streams)
+        return
     with subprocess.Popen(
         [*prefix, sys.executable, "-m", "lab", "batch", "--json"],
         stdin=subprocess.PIPE,
@@ -103,4 +109,4 @@ def batch(folder, prefix=()):
         cwd=folder,
         env=environment(folder),
     ) as process:
-        yield Batch(process)
+        yield Batch(process.stdin, process.stdout)
