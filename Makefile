@@ -62,6 +62,7 @@ setup: $(INSTALLED) bytecode ## create .venv, get PowerShell, compile its module
 
 setup-extended: setup ## also get the newest Python and the oldest PowerShell; as root, install system-packages-extended.txt
 	$(call install_system_packages,system-packages-extended.txt)
+	@$(VENV)/bin/python -m tests.support.dataclass_cache
 	@$(VENV)/bin/python -m tests.support.other_versions || echo "setup: the tests with other versions will be skipped"
 	@$(VENV)/bin/python -m tests.lint.linters --install || echo "setup: the tests of the linters will be skipped"
 
