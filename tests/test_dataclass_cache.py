@@ -24,7 +24,8 @@ def test_second_class_is_not_compiled_and_keeps_its_own_default(tmp_path, monkey
     second = disk_class(2)
 
     assert any(tmp_path.iterdir())
-    assert (first().size, second().size) == (1, 2)
+    assert first().size == 1
+    assert second().size == 2
     with pytest.raises(dataclasses.FrozenInstanceError):
         second().size = 3
 

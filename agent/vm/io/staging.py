@@ -2,7 +2,8 @@
 
 The staging folder is locked while it is in use. So a later export to the same place can tell the
 leftovers of a killed node from another node's work, and remove them. Only the files of an export
-are removed, and only from a folder that has the marker.
+are removed, and only from a folder that has the marker. A staging folder without the marker is
+removed only if it is empty.
 """
 
 import asyncio

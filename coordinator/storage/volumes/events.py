@@ -159,7 +159,7 @@ class VolumeEvents:
         """Yield an event when the access mode changes: 5120, 5121, 5142 or direct access restored.
 
         Nothing is logged while an operator has set redirected access or maintenance mode, or during
-        a planned move.
+        a planned move or start.
         """
         status = queries.volume_status_of(agent, row.id)
         if status is None or self._is_planned(state, agent, row, status):
@@ -168,7 +168,7 @@ class VolumeEvents:
         if key not in self._access and status.access is VolumeAccess.QUEUED and row.epoch <= 1:
             return  # the first owner is still mounting a new volume, so no I/O is interrupted
         if key not in self._access and status.access not in USABLE and _is_starting(state):
-            return  # a new leader has not seen the planned release
+            return  # `_is_planned` misses this if another leader stopped the cluster
         before = self._access.get(key, VolumeAccess.DIRECT)
         self._access[key] = status.access
         if status.access is before:

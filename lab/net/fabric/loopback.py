@@ -199,7 +199,10 @@ def _in_use(home: Home, lab: str, starting_lab: str) -> bool:
 
 
 def _has_listener(octet: int) -> bool:
-    """Find a running lab of any home. Trying our ports misses it if the kernel chooses some."""
+    """Return whether a program listens on an address with this second octet.
+
+    Probing our own ports does not detect another lab if the kernel chooses the ports of either.
+    """
     return any(
         is_listener and address.startswith(f"127.{octet}.")
         for _peer, (address, _port), is_listener in tcp_sockets().values()
