@@ -52,6 +52,7 @@ tests/live/manual/test_help_examples.py:
 # CI shares a cluster with the oldest and the newest release that can.
 tests/compatibility/live/test_mixed_cluster.py:
   - test_guests_migrate_and_fail_over_whichever_release_leads[0ae2bef6]
+  - test_guests_migrate_and_fail_over_whichever_release_leads[1795d60e]
 
 # Other places for a user's package of the same name.
 tests/live/installation/test_packaging.py:

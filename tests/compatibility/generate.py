@@ -11,6 +11,7 @@ from pathlib import Path
 
 from tests.compatibility import wire
 from tests.compatibility.live.batch import batch
+from tests.compatibility.live.edited_lab import write_edited_lab
 from tests.compatibility.live.modules import WITH_HELP, help_lines
 from tests.compatibility.live.samples import (
     CHAOS_SCHEDULE,
@@ -160,6 +161,15 @@ def copy_stopped_lab():
     (FILES / "stopped-answers.json").write_text(json.dumps(answers))
 
 
+def copy_edited_lab():
+    folder = WORK / "edited"
+    folder.mkdir()
+    with batch(folder) as cli:
+        answers = write_edited_lab(cli, folder)
+    copy_lab_folder(folder / "home/labs/edited", FILES / "labs/edited")
+    (FILES / "edited-answers.json").write_text(json.dumps(answers))
+
+
 def copy_chaos_schedule():
     folder = WORK / "chaos"
     folder.mkdir()
@@ -228,6 +238,7 @@ if __name__ == "__main__":
     copy_hosts()
     copy_etcd_lab()
     copy_stopped_lab()
+    copy_edited_lab()
     copy_chaos_schedule()
     copy_experiment()
     copy_measurements()

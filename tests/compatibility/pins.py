@@ -17,6 +17,7 @@ RELEASES = {
     "f40a36fa": HERE / "f40a36fa",
     "0ae2bef6": HERE / "0ae2bef6",
     "1795d60e": HERE / "1795d60e",
+    "dea99239": HERE / "dea99239",
 }
 """The folder of each released commit, oldest first. It has `pinned/` and `files.tar.xz`."""
 
@@ -29,6 +30,8 @@ SINCE_0_5 = tuple(RELEASES)[5:]
 """The releases that also store a lab with active faults, and finished measurements."""
 SINCE_0_6 = tuple(RELEASES)[6:]
 """The releases that also store a stopped cluster, its run record, and a chaos schedule."""
+SINCE_0_7 = tuple(RELEASES)[7:]
+"""The releases that also store an edited lab, with a combined workload and a container image."""
 
 REVISIONS = {release: revision for revision, release in enumerate(SINCE_0_2)}
 """The `PROTOCOL_REVISION` of each release."""

@@ -36,6 +36,7 @@ from protocol.traces.io.files import load_trace
 from protocol.vm_files import VhdPath, child_record_path, recorded_parent
 from san.reservation_record import read_record as read_reservations
 from san.reservation_record import write_record as write_reservations
+from tests.compatibility.live.edited_lab import VMS_EDITED
 from tests.compatibility.live.samples import (
     MEMO_PROGRAM,
     NOTE,
@@ -51,6 +52,7 @@ from tests.compatibility.pins import (
     SINCE_0_3,
     SINCE_0_5,
     SINCE_0_6,
+    SINCE_0_7,
     assert_kept,
     leaves,
     unpack_files,
@@ -138,6 +140,13 @@ def test_rows_of_an_offline_volume_and_an_uncopied_disk_image_are_read(release, 
     store = releases[release] / "labs/stopped/coordinator/coordinator.sqlite"
 
     check_rows(store, "stopped", {"books", "memo"}, {"disk"})
+
+
+@pytest.mark.parametrize("release", SINCE_0_7)
+def test_rows_of_a_combined_workload_and_a_container_image_are_read(release, releases):
+    store = releases[release] / "labs/edited/coordinator/coordinator.sqlite"
+
+    check_rows(store, "edited", set(VMS_EDITED), {"disk"}, COMMON_ROWS - {"attempt"})
 
 
 def check_rows(path, cluster, vms, kinds, common=COMMON_ROWS):

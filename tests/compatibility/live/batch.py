@@ -29,8 +29,12 @@ checkpoint affinity group-set switch incident trace"""
 
 def environment(folder):
     """The environment of a command that uses this checkout and keeps its labs in `folder`."""
-    inherited = without_settings()
-    return {**inherited, "PYTHONPATH": str(ROOT), "HVLAB_HOME": str(folder / "home")}
+    return {
+        **without_settings(),
+        "PYTHONPATH": str(ROOT),
+        "HVLAB_HOME": str(folder / "home"),
+        "HVLAB_CONTAINER_IMAGES": str(folder / "container-images"),
+    }
 
 
 class Batch:

@@ -29,6 +29,7 @@ WITHOUT_HELP = (
     "cli.pwsh.io.install",
     "lab.command_reference",
     "lab.containers.console_service",
+    "lab.containers.edited_topology",
     "lab.containers.folder_owner",
     "lab.containers.folder_service",
     "lab.containers.stores",
