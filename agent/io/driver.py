@@ -67,6 +67,7 @@ from protocol.messages import (
     RecordWrites,
     RouteReport,
 )
+from protocol.messages.validations import ProbePeers
 from protocol.names import AttemptId, Incarnation, NetworkName, VmName
 
 if TYPE_CHECKING:
@@ -163,6 +164,7 @@ class Driver:
         self._vm_by_attempt: dict[AttemptId, VmName] = {}
         self._fault: asyncio.Future[None] | None = None
         self._jobs: set[asyncio.Task[None]] = set()
+        self._peer_probes: set[asyncio.Task[None]] = set()
         self._realtime_boost = ProcessBoost()
         self._is_stopping = False
 
@@ -401,7 +403,10 @@ class Driver:
             case RunMeasurement():
                 trials = None if self._disks is None else self._disks.disk_tests
                 measurer = MeasurementRunner(self._addresses, self._heartbeats, trials)
-                self._spawn(measurer.run(action, self._feed))
+                job = self._spawn(measurer.run(action, self._feed))
+                if isinstance(action.order.task, ProbePeers):
+                    self._peer_probes.add(job)
+                    job.add_done_callback(self._peer_probes.discard)
             case actions.MirrorStorage():
                 self._vms.mirror(action)
             case actions.AbortMirror(vm, move):
@@ -526,6 +531,9 @@ class Driver:
         self._set_lease(0.0)
         self._transfers.stop_all()
         self._checkpoints.stop_all()
+        # A joining node probes all members, and would wait seconds for those that stop with it.
+        for probe in self._peer_probes:
+            probe.cancel()
         # A VM ends after its save or checkpoint, which may wait for an owner that will never
         # serve this incarnation again.
         deadline = asyncio.get_running_loop().call_later(JOB_GRACE_S, self._fail_disk_requests)

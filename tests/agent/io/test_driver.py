@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import os
 import signal
+import socket
 from collections.abc import AsyncIterator, Callable, Sequence
 from pathlib import Path
 from typing import TypeVar
@@ -14,6 +15,7 @@ from agent.actions import Action, SendToCoordinator
 from agent.config import AgentConfig
 from agent.io.driver import Driver
 from agent.io.state_dir import StateFolder
+from agent.validation.io.connectivity import ECHOES
 from agent.vm.io.fork_server import ForkServer
 from lab.process.procfs import descendants, stat
 from protocol.errors import NotReady
@@ -32,6 +34,7 @@ from protocol.messages import (
     Welcome,
     WitnessStatus,
 )
+from protocol.messages.validations import Measure, Peer, ProbePeers
 from protocol.names import (
     ClusterId,
     Endpoint,
@@ -190,6 +193,24 @@ async def test_a_vm_runs_is_reported_and_is_stopped(tmp_path: Path) -> None:
         await coordinator.send(StopVm(CLUSTER, TERM, coordinator.incarnation, VM, Epoch(1)))
         assert (await coordinator.wait_for(VmStopped)).epoch == 1
         assert agent.workers == 0
+
+
+async def test_stop_does_not_wait_for_the_probe_of_a_silent_peer(tmp_path: Path) -> None:
+    with socket.socket(type=socket.SOCK_DGRAM) as silent:
+        silent.bind((THERE, 0))
+        silent.setblocking(False)
+        endpoint = Endpoint(((LAN, THERE),), silent.getsockname()[1], 0)
+        probe = ProbePeers((Peer(OTHER.node, endpoint),))
+        async with led(tmp_path) as (_, coordinator):
+            await coordinator.send(Measure(CLUSTER, TERM, coordinator.incarnation, 1, probe))
+            await asyncio.get_running_loop().sock_recv(silent, 1500)
+
+        echoes = 1
+        with contextlib.suppress(BlockingIOError):
+            while silent.recv(1500):
+                echoes += 1
+
+    assert echoes < ECHOES
 
 
 async def test_disk_only_quorum_runs_guest_only_while_node_holds_disk(
