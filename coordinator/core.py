@@ -363,6 +363,7 @@ class CoordinatorCore:
                         # The next ping was scheduled with the default timing, and a short lease
                         # could expire before it.
                         self._ping_at = min(self._ping_at, state.now + state.cache.timing.delay_s)
+                    self._ping_at = min(self._ping_at, self._responder.early_ping_at())
                 case Dropped(plan, Declined(message=reason), is_partly_applied=True):
                     self._context.answer(plan.request, partly_applied(reason))
                 case Dropped(plan, why):
@@ -503,6 +504,7 @@ class CoordinatorCore:
             component.tick()
         timing = state.cache.timing
         self._ping_at = max(self._ping_at, state.now - timing.delay_s) + timing.delay_s
+        self._ping_at = min(self._ping_at, self._responder.early_ping_at())
         if state.cache.cluster is None:
             return
         if (

@@ -4,10 +4,10 @@ from dataclasses import dataclass, replace
 
 from coordinator.events import RequestId
 from coordinator.leadership.split import split_message
-from coordinator.membership.forming import JoinNodePlan
+from coordinator.membership.forming import FormClusterPlan, JoinNodePlan
 from coordinator.membership.views import CommitView
 from coordinator.quorum.reconfigure import SetQuorumPlan
-from coordinator.quorum.voters import nodes_awaiting_vote
+from coordinator.quorum.voters import leased_members, nodes_awaiting_vote
 from coordinator.requests import Accepted, Declined, Unknown
 from coordinator.storage.disks import quorum_disk
 from coordinator.txn.component import Component, Subscriptions
@@ -24,6 +24,11 @@ FOLLOW_UP_TIMEOUT_S = 45.0
 The view is committed by then, so the answer comes before the API's own timeout.
 """
 
+FIRST_LEASE_PING_S = 0.025
+"""Nodes report their leases when they are pinged. A new cluster asks this often, for one heartbeat
+interval, so that forming does not take that whole interval.
+"""
+
 
 @dataclass(frozen=True, slots=True)
 class _Deferred:
@@ -34,6 +39,7 @@ class _Deferred:
     disks: tuple[DiskId, ...]
     deadline: float
     added_node: NodeName | None
+    waits_for_leases: bool
     is_view_committed: bool = False
 
 
@@ -42,6 +48,7 @@ class Responder(Component):
         self._context = context
         self._plan_errors = plan_errors
         self._deferred_responses: list[_Deferred] = []
+        self._view_committed_at = float("-inf")
 
     def subscribe(self, to: Subscriptions) -> None:
         to.commit(CommitView, self._on_view_committed)
@@ -66,7 +73,18 @@ class Responder(Component):
         disks = quorum_disk.former_witnesses(state) if isinstance(plan, SetQuorumPlan) else ()
         deadline = state.now + FOLLOW_UP_TIMEOUT_S
         added_node = plan.body.node if isinstance(plan, JoinNodePlan) else None
-        self._deferred_responses.append(_Deferred(request, body, disks, deadline, added_node))
+        waits_for_leases = isinstance(plan, FormClusterPlan) and plan.body.waits_for_leases
+        self._deferred_responses.append(
+            _Deferred(request, body, disks, deadline, added_node, waits_for_leases)
+        )
+
+    def early_ping_at(self) -> float:
+        """Return when to ping the nodes for the sake of a waiting response, or infinity."""
+        state = self._context.state
+        is_awaited = any(response.waits_for_leases for response in self._deferred_responses)
+        if is_awaited and state.now < self._view_committed_at + state.cache.timing.delay_s:
+            return state.now + FIRST_LEASE_PING_S
+        return float("inf")
 
     def _response_body(self, plan: Plan) -> dict[str, object] | None:
         try:
@@ -81,6 +99,7 @@ class Responder(Component):
             self._context.answer(plan.request, refusal)
 
     def _on_view_committed(self, plan: CommitView) -> None:
+        self._view_committed_at = self._context.state.now
         self._deferred_responses = [
             replace(response, is_view_committed=True) for response in self._deferred_responses
         ]
@@ -101,12 +120,25 @@ class Responder(Component):
             self._context.answer(response.request, self._outcome(response))
 
     def _outcome(self, response: _Deferred) -> Accepted | Unknown:
+        if self._lacks_first_lease(response):
+            return self._formed_without_quorum()
         node = response.added_node
         if node is None or self._context.state.committed_incarnation(node) is not None:
             return Accepted(response.body)
         return Unknown(
             f"Node {node} was added, but then lost contact with the members. It joins once it "
             "reaches them: check its agent and its networks, or evict it."
+        )
+
+    def _lacks_first_lease(self, response: _Deferred) -> bool:
+        return response.waits_for_leases and not leased_members(self._context.state)
+
+    def _formed_without_quorum(self) -> Unknown:
+        nodes = ", ".join(sorted(self._context.state.cache.nodes))
+        return Unknown(
+            f"The cluster was created, but has no quorum: none of {nodes} has got a lease, which "
+            "takes heartbeats from a majority. Check that the nodes reach each other's heartbeat "
+            "port. The cluster starts by itself once they do."
         )
 
     def _is_due(self, response: _Deferred) -> bool:
@@ -117,6 +149,9 @@ class Responder(Component):
             return True
         if state.awaits_quorum:
             return False  # the caller's next request could not place a VM
+        if response.waits_for_leases:
+            view = state.cache.view
+            return view is not None and view.incarnations.keys() <= leased_members(state)
         node = response.added_node
         if node is not None and node in nodes_awaiting_vote(state):
             return state.committed_incarnation(node) is None
@@ -129,6 +164,10 @@ class Responder(Component):
 
     def _give_up(self, message: str) -> None:
         for response in self._deferred_responses:
-            answer = Accepted(response.body) if response.is_view_committed else Unknown(message)
+            answer: Accepted | Unknown = Accepted(response.body)
+            if not response.is_view_committed:
+                answer = Unknown(message)
+            elif self._lacks_first_lease(response):
+                answer = self._formed_without_quorum()
             self._context.answer(response.request, answer)
         self._deferred_responses.clear()

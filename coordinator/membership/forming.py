@@ -56,6 +56,8 @@ class FormCluster(Request):
     """The cluster's static address. If empty, one is derived from the networks."""
 
     witness_number: int = 1
+    waits_for_leases: bool = False
+    """Answer only once the members have reported their leases, and so can run VMs."""
 
 
 class FormClusterPlan(Operation[FormCluster]):

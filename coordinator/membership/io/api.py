@@ -58,7 +58,7 @@ class ClusterHandlers:
 
     @route("POST", "/cluster", Status, CREATED, body=FormBody, errors=(CONFLICT,))
     async def form_cluster(self, call: Call) -> Reply:
-        """Form a cluster; returns when its first view is committed."""
+        """Form a cluster; returns when its first view is committed and its members have leases."""
         body: FormBody = call.body
         delay_s = self._timing.delay_s if body.delay_s is None else body.delay_s
         threshold = self._timing.threshold if body.threshold is None else body.threshold
@@ -72,6 +72,7 @@ class ClusterHandlers:
             body.force,
             body.address or "",
             body.witness_number,
+            waits_for_leases=True,
         )
         reply = await ask_with_witness(
             self._core, body.witness, lambda witness: replace(request, witness=witness), CREATED

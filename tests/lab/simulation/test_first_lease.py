@@ -76,3 +76,18 @@ def test_refusal_before_the_first_lease_names_the_lease():
 
     assert refusal.code is ErrorCode.NODE_UNREACHABLE
     assert "has no lease" in refusal.message
+
+
+def test_forming_is_answered_with_all_leases_and_within_a_heartbeat_interval():
+    nodes = ("node1", "node2", "node3")
+    cluster = SimCluster(0, SimConfig(nodes=nodes))
+    for program in (cluster.coordinators["c1"], *cluster.machines.values()):
+        program.start()
+    cluster.run(3.0)
+    asked_at = cluster.world.now
+
+    answer = ask(cluster, FormCluster("new", nodes, Timing(5.0, 5), waits_for_leases=True))
+
+    assert isinstance(answer, Accepted)
+    assert all(node["lease_s"] for node in cluster.core.snapshot().nodes)
+    assert cluster.world.now - asked_at < 2.5
