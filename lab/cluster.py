@@ -14,6 +14,7 @@ from lab.containers.shared_folder import shared_lab
 from lab.deploy.launch import Programs
 from lab.deploy.leaders import leading_api
 from lab.deploy.provisioning import Provisioner
+from lab.deploy.settling import until_settled
 from lab.deploy.supervisor import start_lab, stop_lab
 from lab.errors import LabError
 from lab.home import Home, LabRecord
@@ -225,13 +226,10 @@ async def running_cluster(
             api, topology, lambda _message: None, record.state_dir, luns, () if has_vms else spares
         )
         await (provisioner.provision() if has_vms else provisioner.form())
-        cluster = Cluster(record, api)
-        for node in topology.members_up:
-            if node not in (*spares, *topology.condition.paused):
-                await cluster.wait_for_node(node, "Up")
         if topology.members and not has_vms:
             await provisioner.add_disks()
-        yield cluster
+        await until_settled(api, f"lab {topology.name!r} was started")
+        yield Cluster(record, api)
 
 
 @contextlib.asynccontextmanager

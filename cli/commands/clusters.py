@@ -11,6 +11,7 @@ from cli.confirmation import confirm
 from cli.errors import EXIT_OK
 from cli.render import cluster as views
 from cli.session import Command, Data, Session, examples
+from cli.settled import wait_for_started_nodes
 
 
 @api_command
@@ -43,6 +44,8 @@ async def create(
         return await clusters.form(session, name, nodes or (), force)
 
     created = await clusters.with_validation_override(session, ask, force)
+    formed = [node["name"] for node in await created.api.nodes()]
+    await wait_for_started_nodes(created, formed, f"cluster {name} was created")
     row = await created.api.get("/cluster")
     if not session.options.as_json and (warning := clusters.validation_warning(row)):
         session.stderr.print(warning, soft_wrap=True)

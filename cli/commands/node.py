@@ -17,6 +17,7 @@ from cli.paths import path
 from cli.render import cluster, quorum
 from cli.results import watch_memory
 from cli.session import Command, Data, NoWait, Session, examples
+from cli.settled import wait_for_started_nodes
 from cli.waiting import wait_for_node
 from protocol.error_codes import ErrorCode
 from protocol.units import parse_rate
@@ -77,7 +78,9 @@ async def join(
         return await clusters.join(session, name, force)
 
     await clusters.with_validation_override(session, ask, force)
-    row = await wait_for_node(session, name, ("Up",))
+    await wait_for_node(session, name, ("Up",))
+    await wait_for_started_nodes(session, [name], f"{name} has joined")
+    row = await session.api.node(name)
     session.show(row, lambda: [f"{name} has joined: {row['state']}."])
     return EXIT_OK
 
@@ -124,6 +127,9 @@ async def stop_or_start(
         if warnings and await _is_cluster_stopped(session):
             state = ()  # the node stays Joining until enough others are started
         row = await (wait_for_node(session, name, state) if state else session.api.node(name))
+        if "Up" in state:
+            await wait_for_started_nodes(session, [name], f"{name} was started")
+            row = await session.api.node(name)
         return await watch.show(row, lambda: [f"{name}: {row['state']}."])
 
 

@@ -8,6 +8,7 @@ from cli.command import api_command
 from cli.errors import EXIT_OK
 from cli.results import watch_memory
 from cli.session import Data, NoWait, Session, examples
+from cli.settled import wait_for_started_nodes
 from cli.waiting import Superseded, wait_for_row
 
 STOP_TIMEOUT_S = 1200.0
@@ -53,6 +54,8 @@ async def start(
     row = await session.api.post("/cluster/start", start_body(ignore_persistent_state))
     if not no_wait:
         row = await wait_for_row(session, "/cluster", _is_up, _describe)
+        started = [node["name"] for node in row["nodes"] if node["state"] != "Down"]
+        await wait_for_started_nodes(session, started, "the cluster was started")
     session.show(row, lambda: [f"{_describe(row)}."])
     return EXIT_OK
 

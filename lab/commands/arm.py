@@ -14,12 +14,13 @@ import typer
 
 from cli.errors import EXIT_FAILED, EXIT_OK, UsageError
 from cli.io.runner import run
-from cli.session import Json, examples
-from lab.commands.fault_adding import add_fault, print_result, summarize
+from cli.session import Json, NoWait, examples
+from lab.commands.fault_adding import HEALED, add_fault, print_result, summarize, wait_for_recovery
 from lab.commands.fault_options import EFFECT_OPTIONS, TIMING_OPTIONS, FaultName, with_options
 from lab.commands.faults import fault
 from lab.commands.inject import prepare_fault
 from lab.commands.labs import LabName, print_json
+from lab.process.interrupts import cancel_on_signals
 
 if TYPE_CHECKING:
     from lab.faults.armed import ArmedFault
@@ -72,6 +73,7 @@ def arm(
             help="Run this command line, without a shell, and end with it. Default: until Ctrl-C.",
         ),
     ] = None,
+    no_wait: NoWait = False,
     lab: LabName = None,
     as_json: Json = False,
 ) -> None:
@@ -79,6 +81,7 @@ def arm(
 
     Exits with 4 if the fault never fired or had no effect, and otherwise as the command of --while
     did. With --json, there is a line for each state: armed, fired or failed, verified and healed.
+    If no other fault is active, it ends only once the cluster has settled.
     """
     from lab.faults.options import parse_lifetime  # deferred: slow to import
 
@@ -120,6 +123,8 @@ def arm(
             interrupted_code = EXIT_FAILED if argv else EXIT_OK
             code = interrupted_code if waiting.cancelled() else waiting.result()
             report("verified", await chosen.verify())
+        if not no_wait:
+            await cancel_on_signals(wait_for_recovery(record, HEALED))
         report("healed", chosen.name)
         return code
 

@@ -12,6 +12,7 @@ from lab.home import LabRecord
 if TYPE_CHECKING:
     from lab.faults.armed import ArmedFault
 
+HEALED = "the fault was healed"
 HOLDER_TIMEOUT_S = 120.0
 
 
@@ -103,11 +104,18 @@ def print_result(record: LabRecord, data: Mapping[str, Any], text: str, as_json:
     print_json(data)
 
 
+async def wait_for_recovery(record: LabRecord, done: str) -> None:
+    """Wait until the cluster has settled, unless a fault is left. `done` begins the error."""
+    from lab.faults.recovery import until_recovered  # deferred: slow to import
+
+    await until_recovered(record, done, lambda warning: typer.echo(warning, err=True))
+
+
 async def _start_holder(record: LabRecord, words: Sequence[str]) -> Added:
     """Run `hvlab fault arm` in the background until its fault ends."""
     from lab.process.spawn import kill, spawn, wait_until_ready  # deferred: slow to import
 
-    argv = [*HVLAB, "fault", "arm", *words, "--name", record.name]
+    argv = [*HVLAB, "fault", "arm", *words, "--no-wait", "--name", record.name]
     holder = spawn("the fault's process", argv, record.log_path("faults"))
     try:
         return cast(Added, await wait_until_ready(holder, HOLDER_TIMEOUT_S))

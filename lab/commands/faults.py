@@ -16,8 +16,16 @@ from cli.errors import EXIT_FAILED, UsageError
 from cli.io.client import Client
 from cli.io.runner import LiveRunner, run
 from cli.paths import path
-from cli.session import CommonOptions, Json, examples
-from lab.commands.fault_adding import Added, add_fault, choose_fault, print_result, spelt_as_in_lab
+from cli.session import CommonOptions, Json, NoWait, examples
+from lab.commands.fault_adding import (
+    HEALED,
+    Added,
+    add_fault,
+    choose_fault,
+    print_result,
+    spelt_as_in_lab,
+    wait_for_recovery,
+)
 from lab.commands.fault_options import (
     ALIAS_TIMING_OPTIONS,
     LINK_OPTIONS,
@@ -126,12 +134,14 @@ def process_fault(
     _print_processes(record, data, as_json)
 
 
-def revive(word: str, target: str, name: str | None, as_json: bool) -> None:
+def revive(word: str, target: str, name: str | None, as_json: bool, no_wait: bool) -> None:
     record = _lab_of_process(word, target, name)
     from lab.faults.active import ActiveFaults  # deferred: slow to import
 
     target = _find_program(record, target)
     pids = [process.pid for process in run(ActiveFaults(record).revive(word, target))]
+    if not no_wait:
+        run(wait_for_recovery(record, f"{target} {PROCESS_RESULTS[word]}"))
     _print_processes(record, {"fault": word, "target": target, "pids": pids}, as_json)
 
 
@@ -205,15 +215,25 @@ def pause_agent_command(
 
 @fault.command("unpause", epilog=examples("hvlab fault unpause node2"))
 @fault.command("resume", epilog=examples("hvlab fault unpause node2"), hidden=True)
-def resume_command(target: Target, name: LabName = None, as_json: Json = False) -> None:
-    """Resume a paused process with SIGCONT. Alias: resume."""
-    revive("resume", target, name, as_json)
+def resume_command(
+    target: Target, no_wait: NoWait = False, name: LabName = None, as_json: Json = False
+) -> None:
+    """Resume a paused process with SIGCONT. Alias: resume.
+
+    If no other fault is active, wait until the cluster has settled.
+    """
+    revive("resume", target, name, as_json, no_wait)
 
 
 @fault.command("restart", epilog=examples("hvlab fault restart node2"))
-def restart_command(target: Target, name: LabName = None, as_json: Json = False) -> None:
-    """Restart a killed process with its previous state."""
-    revive("restart", target, name, as_json)
+def restart_command(
+    target: Target, no_wait: NoWait = False, name: LabName = None, as_json: Json = False
+) -> None:
+    """Restart a killed process with its previous state.
+
+    If no other fault is active, wait until the cluster has settled.
+    """
+    revive("restart", target, name, as_json, no_wait)
 
 
 @fault.command(
@@ -362,6 +382,7 @@ def heal_command(
     ] = None,
     everything: Annotated[bool, typer.Option("--all", help="Heal every fault.")] = False,
     node: NodeOption = None,
+    no_wait: NoWait = False,
     *,
     options: Options,
     name: LabName = None,
@@ -369,25 +390,28 @@ def heal_command(
 ) -> None:
     """Heal one fault, all faults, or the faults of a host's links that match the options.
 
-    With san, heal its paths and its delay. Faults that still affect the host are listed.
+    With san, heal its paths and its delay. Faults that still affect the host are listed. If no
+    fault is left, wait until the cluster has settled.
     """
     scope = _without_empty_peer(options)
     if [bool(target), bool(ids), everything].count(True) != 1 or (not target and (scope or node)):
         raise UsageError("pass either a host with its options, or --id, or --all")
     if not target:
-        heal_listed(ids or None, name, as_json)
+        heal_listed(ids or None, name, as_json, no_wait)
     elif same_name(target, "san"):
-        heal_san(node, scope, name, as_json)
+        heal_san(node, scope, name, as_json, no_wait)
     else:
         reject_path_options(node)
-        heal_host(target, scope, name, as_json)
+        heal_host(target, scope, name, as_json, no_wait)
 
 
-def heal_listed(ids: list[int] | None, name: str | None, as_json: bool) -> None:
+def heal_listed(ids: list[int] | None, name: str | None, as_json: bool, no_wait: bool) -> None:
     from lab.faults.active import ActiveFaults  # deferred: slow to import
 
     record = _running_lab(name)
     healed = run(ActiveFaults(record).heal(ids))
+    if not no_wait:
+        run(wait_for_recovery(record, HEALED))
     if as_json:
         rows = [listed.public() for listed in healed]
         print_json({"fault": "heal", "lab": record.name, "healed": rows})
@@ -451,7 +475,9 @@ def link_fault(
     print_result(record, data, f"{LINK_RESULTS[word]}: {'; '.join(added['rules'])}.", as_json)
 
 
-def heal_host(target: str, options: Options, name: str | None, as_json: bool) -> None:
+def heal_host(
+    target: str, options: Options, name: str | None, as_json: bool, no_wait: bool
+) -> None:
     from lab.faults.scope import HealScope  # deferred: slow to import
     from lab.net.netns.cuts import describe_cut
 
@@ -460,10 +486,13 @@ def heal_host(target: str, options: Options, name: str | None, as_json: bool) ->
     record = reach_lab(name)
     host = _find_program(record, target)
     scope = HealScope(host, _links_of(record, host, options), is_whole=not options)
-    _heal_within(record, scope, "; ".join(map(describe_cut, scope.links)), {}, as_json)
+    subject = "; ".join(map(describe_cut, scope.links))
+    _heal_within(record, scope, subject, {}, as_json, no_wait)
 
 
-def heal_san(node: str | None, options: Options, name: str | None, as_json: bool) -> None:
+def heal_san(
+    node: str | None, options: Options, name: str | None, as_json: bool, no_wait: bool
+) -> None:
     from lab.faults.scope import HealScope  # deferred: slow to import
     from lab.net.netns.cuts import Cut
 
@@ -474,11 +503,16 @@ def heal_san(node: str | None, options: Options, name: str | None, as_json: bool
     links = [Cut(host="san", network=on, peer=peer) for on in networks]
     scope = HealScope("san", links, is_whole=not node and not network)
     subject = f"{plural(len(sources), 'path')} to the SAN"
-    _heal_within(record, scope, subject, {"from": sources}, as_json)
+    _heal_within(record, scope, subject, {"from": sources}, as_json, no_wait)
 
 
 def _heal_within(
-    record: LabRecord, scope: "HealScope", subject: str, more: Mapping[str, Any], as_json: bool
+    record: LabRecord,
+    scope: "HealScope",
+    subject: str,
+    more: Mapping[str, Any],
+    as_json: bool,
+    no_wait: bool,
 ) -> None:
     """Heal the scope, and call it healed only if no fault affects it any more."""
     from lab.faults.active import ActiveFaults  # deferred: slow to import
@@ -488,6 +522,8 @@ def _heal_within(
 
     active = ActiveFaults(record)
     had_fault, remaining = run(active.heal_within(scope))
+    if not no_wait:
+        run(wait_for_recovery(record, HEALED))
     cuts = records.cuts(record.state_dir)
     is_san = scope.host == "san"
     if remaining:

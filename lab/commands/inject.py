@@ -11,7 +11,7 @@ from cli.errors import UsageError
 from cli.io.runner import run
 from cli.io.terminal import Terminal
 from cli.session import Json, examples
-from lab.commands.fault_adding import choose_fault
+from lab.commands.fault_adding import HEALED, choose_fault, wait_for_recovery
 from lab.commands.fault_options import EFFECT_OPTIONS, FaultName, with_options
 from lab.commands.faults import fault
 from lab.commands.labs import LabName, as_in_lab, find_api, print_json, progress_printer, reach_lab
@@ -131,6 +131,7 @@ def inject(
             await chosen.verify()
 
     run(hold())
+    run(wait_for_recovery(record, HEALED))
     proofs = chosen.evidence
     for victim, proof in proofs.items():
         note(f"{victim or chosen.name}: {proof}; healed.")

@@ -16,6 +16,7 @@ from cli.docker_commands import ManualFault, compose_command
 from cli.errors import CliError, error_json
 from cli.io.runner import run
 from cli.session import Json, examples
+from lab.commands.fault_adding import wait_for_recovery
 from lab.commands.labs import (
     LabName,
     as_in_lab,
@@ -128,6 +129,8 @@ def power(
         locks.enter_context(locked(record.power_busy_path(node)))
         if not detach:
             run(operate())
+            if operation is not Operation.OFF:
+                run(wait_for_recovery(record, f"{node} {RESULTS[operation]}"))
             report(done=True)
             return
         if not _detach(record, keeps_stdout=as_json):

@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path
 
-from cli.errors import CliError
+from cli.errors import Inconclusive
 from cli.io.client import Client
 from lab.deploy import in_use, supervisor
 from lab.deploy.applied import Applied, read_applied, replace_topology, write_applied
@@ -19,11 +19,12 @@ from lab.deploy.fabrics import FABRICS
 from lab.deploy.launch import Launch, Programs, create_drive_files
 from lab.deploy.leaders import leading_api
 from lab.deploy.provisioning import Note, Provisioner
-from lab.deploy.recovery import describe_pending
+from lab.deploy.settling import api_of, until_settled
 from lab.deploy.winrm import remove_endpoints, start_endpoints
 from lab.errors import LabError, LabExists, LabRunning, StartFailed, TopologyChanged, TopologyError
 from lab.faults import witness_folders
 from lab.faults.healing import discard_faults
+from lab.faults.recovery import has_fault_in_force
 from lab.faults.wires import faults as network_faults
 from lab.home import (
     PROVISIONING,
@@ -35,7 +36,6 @@ from lab.home import (
     replace_file,
 )
 from lab.net.fabric.layout import COMPOSE
-from lab.polling import Poll
 from lab.process.interrupts import uninterrupted
 from lab.process.procfs import machine_memory_bytes
 from lab.topology.changes import Change, Kind, compare, settings_of
@@ -43,8 +43,9 @@ from lab.topology.checks import check_machine
 from lab.topology.topology import VM_FILE_KEYS, Topology, dump_topology, parse_topology
 from protocol.vm_settings.drives import is_windows_path
 
-RECOVERY_TIMEOUT_S = 45.0
-POLL_INTERVAL_S = 0.1
+BLOCKED_WAIT_S = 45.0
+"""After a cold start, VMs wait for their preferred owners, their start delays and each other."""
+
 DISCARD = "delete its VMs and disks with hvlab up --fresh"
 
 
@@ -77,8 +78,8 @@ async def resume(
             topology = topology.with_relay()  # it was started with --relay
         changes = compare(settings_of(stored.with_winrm(topology.winrm)), settings_of(topology))
         applied = read_applied(folder)
-        is_settled = is_complete and not changes and applied is None
-        if record is not None and is_settled and topology.winrm == bool(record.endpoints):
+        is_unchanged = is_complete and not changes and applied is None
+        if record is not None and is_unchanged and topology.winrm == bool(record.endpoints):
             raise already_running(topology.name)
         refusal = _find_fixed(topology.name, changes, fabric, record, is_unfinished=is_unfinished)
         if changes and record is not None and is_live and not refusal:
@@ -127,15 +128,19 @@ async def resume(
             _store_topology(topology, folder)
         if is_unfinished:
             await _finish_provisioning(topology, record, note)
-        if pending := await _wait_for_recovery(record):
-            note(
-                f"{record.name}: after {RECOVERY_TIMEOUT_S:g} s, still waiting for {pending}: "
-                "see hvlab status"
-            )
+        unsettled: Inconclusive | None = None
+        try:
+            await _wait_for_recovery(record, note)
+        except Inconclusive as error:
+            unsettled = error  # the changes may be the remedy, so they are tried all the same
         if (applied := read_applied(folder)) is not None:
             on_applied(await _apply_changes(topology, record, applied, note))
         if is_unfinished or applied is not None:  # nodes may have joined
             in_use.mark_existing(folder, in_use.parts_of_lab(folder, topology))
+        if applied is not None:
+            await _wait_for_recovery(record, blocked_wait_s=0.0)
+        elif unsettled is not None:
+            raise unsettled
         return record
 
 
@@ -302,26 +307,34 @@ async def _restart_exited(record: LabRecord, note: Note) -> LabRecord:
 
 async def _finish_provisioning(topology: Topology, record: LabRecord, note: Note) -> None:
     """Create the parts of the topology that an interrupted first start did not."""
-    await _wait_for_recovery(record)
+    with contextlib.suppress(Inconclusive):  # what is missing may be among those parts
+        await _wait_for_recovery(record)
     provisioner = await _provisioner(topology, record, note)
     await provisioner.provision()
     (record.state_dir / PROVISIONING).unlink()
 
 
-async def _wait_for_recovery(record: LabRecord) -> str:
-    """Wait until the cluster runs the VMs that ran before. On timeout, return what is missing.
+async def _wait_for_recovery(
+    record: LabRecord, note: Note = lambda _message: None, blocked_wait_s: float = BLOCKED_WAIT_S
+) -> None:
+    """Wait until the cluster has settled, unless the lab has kept running with a fault.
 
-    A timeout is no failure: the lab may have been stopped without quorum, or with a fault. Raises
-    StartFailed if a process exits meanwhile.
+    Raises Inconclusive if it does not, and StartFailed if a process exits meanwhile.
     """
-    pending = "the coordinator"
-    async for _ in Poll(RECOVERY_TIMEOUT_S, POLL_INTERVAL_S):
+
+    def can_settle() -> bool:
         for program in record.exited():
             raise StartFailed(
                 f"{program.name} exited, and the rest of lab {record.name!r} is running: see "
                 f"{record.log_path(program.name)}, then run hvlab up --name {record.name} again"
             )
-        with contextlib.suppress(CliError, LabError):
-            if not (pending := await describe_pending(Client(await leading_api(record)))):
-                break
-    return pending
+        return not has_fault_in_force(record)
+
+    await until_settled(
+        api_of(record),
+        f"lab {record.name!r} is running",
+        lambda message: note(f"{record.name}: {message}"),
+        nodes=[node.name for node in record.nodes],
+        is_expected=can_settle,
+        blocked_wait_s=blocked_wait_s,
+    )

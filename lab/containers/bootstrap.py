@@ -14,8 +14,8 @@ from lab.deploy.applied import Applied, read_applied, write_applied
 from lab.deploy.applying import Applier
 from lab.deploy.form_vms import Journal
 from lab.deploy.provisioning import Note, Provisioner, has_cluster
-from lab.deploy.recovery import describe_pending
 from lab.deploy.san import lun_ids
+from lab.deploy.settling import read_lab_missing, until_settled
 from lab.errors import LabError
 from lab.polling import Poll, until
 from lab.topology.changes import settings_of
@@ -62,19 +62,8 @@ async def form_at(
     is_new = not await has_cluster(api) and await _create_cluster(provisioner)
     if (is_new or resume) and topology.members:
         await provisioner.provision()
-        if topology.hosts:
-            await _until_witness_counts(api)
+        await until_settled(api, "the cluster was formed", note)
     return is_new
-
-
-async def _until_witness_counts(api: Client) -> None:
-    """Until then, the cluster does not survive the loss of a host as its topology promises."""
-
-    async def counts() -> bool | None:
-        witness = (await api.get("/quorum"))["witness"]
-        return witness is None or not witness["votes"] or witness["counted"] or None
-
-    await until("the cluster is formed, but no node has acquired the witness", counts)
 
 
 async def form_once(
@@ -118,7 +107,7 @@ async def _after_first_start(provisioner: Provisioner, applied: Applied) -> Appl
 async def _apply_changes(provisioner: Provisioner, applied: Applied, folder: Path) -> None:
     async for _ in Poll(RECOVERY_TIMEOUT_S, START_POLL_INTERVAL_S):
         with contextlib.suppress(CliError):
-            if not await describe_pending(provisioner.api):
+            if all(each.has_failed for each in await read_lab_missing(provisioner.api)):
                 break
     project = compose_project(os.environ) or "hvlab"
     # `restart` would return before the changes are applied.

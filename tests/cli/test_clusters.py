@@ -9,6 +9,7 @@ from cli.io.terminal import Terminal
 from tests.cli.fake_api import FakeApi, error
 from tests.cli.invocation import PROGRAM, call
 from tests.support.cli.commands_nodes import node
+from tests.support.cli.settled import answer_as_settled
 
 FAILED_BEFORE = {"report": "first", "result": "ClusterNotApproved"}
 
@@ -21,6 +22,7 @@ def cluster(name: str = "C2", validation: Any = None) -> dict[str, Any]:
 def test_a_cluster_is_created_of_the_nodes_that_are_named(api: FakeApi) -> None:
     api.respond("POST /clusters", (201, {}))
     api.respond("GET /clusters/C2/cluster", (200, cluster()))
+    answer_as_settled(api, "node3", "/clusters/C2")
 
     result = call(api.url, "cluster", "create", "C2", "node3")
 
@@ -34,6 +36,7 @@ def test_create_after_failed_validation_requires_force(api: FakeApi) -> None:
         "POST /clusters", (409, error("validation-failed", "It has failed (force).")), (201, {})
     )
     api.respond("GET /clusters/C2/cluster", (200, cluster(validation=FAILED_BEFORE)))
+    answer_as_settled(api, "node3", "/clusters/C2")
 
     refused = call(api.url, "cluster", "create", "C2", "node3")
     assert (refused.code, refused.err) == (EXIT_FAILED, "hvlab: It has failed (force).\n")

@@ -5,6 +5,7 @@ from tests.cli.fake_api import FakeApi, error
 from tests.cli.invocation import call
 from tests.support.cli.commands_nodes import node
 from tests.support.cli.render_quorum import quorum
+from tests.support.cli.settled import answer_as_settled
 
 
 def test_list_shows_state_and_memory(api: FakeApi) -> None:
@@ -40,6 +41,7 @@ def test_stop_and_start_wait_for_the_state(api: FakeApi, word: str, state: str) 
     api.respond(f"POST /nodes/node1/{word}", (202, {"node": "node1"}))
     rows = (node(state=reported, stopped=word == "stop") for reported in ("Joining", state))
     api.respond("GET /nodes/node1", *((200, row) for row in rows))
+    answer_as_settled(api)
 
     result = call(api.url, "node", word, "node1")
 
@@ -53,6 +55,7 @@ def test_stop_and_start_wait_for_the_state(api: FakeApi, word: str, state: str) 
 def test_stop_and_start_are_idempotent(api: FakeApi, word: str, code: str, state: str) -> None:
     api.respond(f"POST /nodes/node1/{word}", (409, error(code, "It is already.")))
     api.respond("GET /nodes/node1", (200, node(state=state, stopped=word == "stop")))
+    answer_as_settled(api)
 
     assert call(api.url, "node", word, "node1").code == EXIT_OK
 
@@ -69,8 +72,12 @@ def test_pause_and_resume_send_their_requests(api: FakeApi) -> None:
 def test_a_node_joins(api: FakeApi) -> None:
     api.respond("POST /nodes", (201, {}))
     api.respond("GET /nodes/node5", (200, node(name="node5")))
+    answer_as_settled(api)
+    without_lease = node(name="node5", lease_s=0.0)
+    api.respond("GET /nodes", (200, [without_lease]), (200, [node(name="node5")]))
 
     assert call(api.url, "node", "join", "node5").out == "node5 has joined: Up.\n"
+    assert len(api.bodies("GET /nodes")) == 2
 
 
 @pytest.mark.parametrize("votes", [0, 1])

@@ -5,6 +5,7 @@ import pytest
 from cli.errors import EXIT_FAILED, EXIT_OK, EXIT_USAGE
 from tests.cli.invocation import call
 from tests.support.cli.commands_nodes import node
+from tests.support.cli.settled import answer_as_settled
 
 
 def cluster(state, node_state):
@@ -26,6 +27,7 @@ def test_cluster_start_passes_its_option_and_waits_for_the_nodes(api):
     api.respond(
         "GET /cluster", (200, cluster("Running", "Joining")), (200, cluster("Running", "Up"))
     )
+    answer_as_settled(api)
 
     result = call(api.url, "cluster", "start", "--ignore-persistent-state")
 

@@ -1,6 +1,6 @@
 """What `hvlab up` waits for when it resumes a lab."""
 
-from lab.deploy.recovery import describe_pending
+from cli.settled import Part, read_missing
 from tests.live.model.machine import running_lab
 
 
@@ -12,7 +12,7 @@ def test_resume_does_not_wait_for_a_vm_that_only_a_paused_or_evicted_node_could_
         run(lab.up())
 
         assert run(lab.fetch()).vms["a"].state != "Online"
-        assert run(describe_pending(lab._api)) == ""
+        assert run(read_missing(lab._api)) == []
 
         run(lab.require("vm create b --memory 1MiB --disk 1MiB --volume node2:/VMs"))
         run(lab.require("fault kill node2"))
@@ -20,4 +20,4 @@ def test_resume_does_not_wait_for_a_vm_that_only_a_paused_or_evicted_node_could_
         run(lab.settle())
         run(lab.require("node evict node2 --yes"))
         assert run(lab.fetch()).vms["b"].wish == "on"
-        assert run(describe_pending(lab._api)) == ""
+        assert Part.VM not in {missing.part for missing in run(read_missing(lab._api))}

@@ -1,0 +1,262 @@
+"""The one definition of a settled cluster, and the wait for it.
+
+Every command that starts, forms, joins, restarts or heals reports success only once the cluster has
+settled: it has a leader with quorum, its members have joined and hold a lease, the witness's vote
+counts, the volumes are usable, and the VMs that should run do. What an operator has stopped, paused
+or taken offline is not expected to come back.
+"""
+
+import enum
+from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from http import HTTPStatus
+from typing import TYPE_CHECKING, Protocol
+
+from cli.cluster_status import get_summary
+from cli.errors import Inconclusive, NoApi, RequestRefused
+from cli.paths import path
+from cli.session import Api, Data, Session
+from cli.waiting import WAIT_TIMEOUT_S, reason_suffix
+from protocol.naming import NameIndex
+from protocol.vm_files import node_of
+
+if TYPE_CHECKING:
+    from protocol.api.nodes import Node
+    from protocol.api.vms import Vm
+
+BLOCKED_WAIT_S = 2.0
+"""How long the cluster gets to reconsider what it has blocked, once all else has settled."""
+
+USABLE_ACCESS = ("direct", "redirected")
+NAMED_MAX = 10
+NO_LEADER_STATUSES = (HTTPStatus.MISDIRECTED_REQUEST, HTTPStatus.SERVICE_UNAVAILABLE)
+
+
+class Part(enum.Enum):
+    QUORUM = enum.auto()
+    MEMBER = enum.auto()
+    WITNESS = enum.auto()
+    VOLUME = enum.auto()
+    VM = enum.auto()
+
+
+@dataclass(frozen=True, slots=True)
+class Missing:
+    """Something that a settled cluster has, and this one lacks."""
+
+    part: Part
+    text: str
+    """Completes "waiting for"."""
+
+    is_blocked: bool = False
+    """The cluster has recorded why it cannot have it, as for a VM that fits on no node.
+
+    Waiting longer would not help, so this is reported, but is no error.
+    """
+
+    has_failed: bool = False
+    """It is a VM that the cluster has given up on."""
+
+
+@dataclass(frozen=True, slots=True)
+class Observed:
+    """What the API says about a running cluster that has a leader."""
+
+    quorum: Data
+    nodes: Sequence["Node"]
+    volumes: Sequence[Data]
+    """Without those that an operator took offline."""
+
+    vms: Sequence["Vm"]
+
+
+def find_missing(seen: Observed, started: Collection[str] | None = None) -> list[Missing]:
+    """Return what keeps the cluster from being settled.
+
+    `started` names the nodes that a command has started, if others may have faults. Only those
+    nodes and their VMs are then expected, and a witness or volume that has failed is only reported.
+    """
+    if not seen.quorum["has_quorum"]:
+        return [Missing(Part.QUORUM, f"quorum ({seen.quorum['outlook'].rstrip('.')})")]
+    # The other side of a forced quorum stays away until an operator lets it join.
+    may_have_faults = started is not None or seen.quorum["forced"]
+    nodes = [node for node in seen.nodes if not _is_kept_out(node)]
+    if started is not None:
+        chosen = NameIndex(started)
+        nodes = [node for node in nodes if node["name"] in chosen]
+    names = {node["name"] for node in nodes}
+    vms = [vm for vm in seen.vms if started is None or vm["node"] in names]
+    members = list(_missing_members(nodes))
+    if seen.quorum["forced"]:
+        members = [replace(member, is_blocked=True) for member in members]
+    return [
+        *members,
+        *_missing_votes(seen.quorum, may_have_faults),
+        *_missing_volumes(seen.volumes, names, may_have_faults),
+        *_missing_vms(vms, seen.nodes),
+    ]
+
+
+def _is_kept_out(node: "Node") -> bool:
+    return node["stopped"] or "Quarantined" in node.get("status_information", ())
+
+
+def _missing_members(nodes: Iterable["Node"]) -> Iterator[Missing]:
+    for node in nodes:
+        name = node["name"]
+        # A coordinator of an earlier release does not report "joined".
+        is_member = node["state"] in ("Up", "Paused") and node.get("joined", True)
+        if not node["connected"]:
+            yield Missing(Part.MEMBER, f"{name} to connect to the coordinator")
+        elif not is_member:
+            reason = reason_suffix({"reason": node.get("join_reason")})
+            yield Missing(Part.MEMBER, f"{name} to join{reason}")
+        elif not node["lease_s"]:
+            yield Missing(Part.MEMBER, f"{name} to get a lease from the other nodes' heartbeats")
+
+
+def _missing_votes(quorum: Data, may_have_faults: bool) -> Iterator[Missing]:
+    witness = quorum["witness"]
+    is_blocked = may_have_faults and witness is not None and witness["state"] == "Unreachable"
+    if quorum["pending"]:
+        yield Missing(Part.WITNESS, "a change of the votes to complete", is_blocked)
+    if witness is not None and witness["votes"] and not witness["counted"]:
+        text = f"a node to acquire the witness, which is {witness['state']}"
+        yield Missing(Part.WITNESS, text, is_blocked)
+
+
+def _missing_volumes(
+    volumes: Iterable[Data], nodes: Collection[str], may_have_faults: bool
+) -> Iterator[Missing]:
+    for volume in volumes:
+        name = volume["name"]
+        if volume["state"] == "maintenance":
+            continue
+        if volume["state"] not in USABLE_ACCESS or volume["moving_to"]:
+            is_blocked = may_have_faults and bool(volume["reason"])
+            yield Missing(Part.VOLUME, f"{name} to be online{reason_suffix(volume)}", is_blocked)
+            continue
+        for entry in volume["nodes"]:
+            if entry["node"] in nodes and entry["access"] not in USABLE_ACCESS:
+                text = f"{entry['node']} to reach {name}{reason_suffix(entry)}"
+                yield Missing(Part.VOLUME, text, may_have_faults and bool(entry["reason"]))
+
+
+def _missing_vms(vms: Iterable["Vm"], nodes: Iterable["Node"]) -> Iterator[Missing]:
+    # A VM that is tied to a stopped, paused or evicted node starts only once an operator has acted.
+    hosts = {node["name"] for node in nodes if not (_is_kept_out(node) or node["paused"])}
+    for vm in vms:
+        is_running = vm["state"] == "Online" and (vm["running"] or vm["paused"])
+        if vm["wish"] != "on" or is_running:
+            continue
+        if vm["highly_available"] or _nodes_of(vm) <= hosts:
+            yield Missing(
+                Part.VM,
+                f"{vm['name']} to run{reason_suffix(vm)}",
+                is_blocked=bool(vm["reason"]),
+                has_failed=vm["state"] == "Failed",
+            )
+
+
+def _nodes_of(vm: "Vm") -> set[str]:
+    """Return the VM's owner, and the node whose local storage has files of it."""
+    places = (vm["home"], *(disk["volume"] for disk in vm["disks"]))
+    return {vm["node"], *filter(None, map(node_of, places))}
+
+
+def describe(missing: Sequence[Missing]) -> str:
+    """Return the text that completes "waiting for"."""
+    texts = [each.text for each in missing[:NAMED_MAX]]
+    if len(missing) > NAMED_MAX:
+        texts.append(f"and {len(missing) - NAMED_MAX} more")
+    return "; ".join(texts)
+
+
+async def read_missing(api: Api, started: Collection[str] | None = None) -> list[Missing]:
+    """Ask one cluster what it lacks. A coordinator that does not answer is among that."""
+    try:
+        status = await get_summary(api)
+        if status["leader"] is None:
+            return [Missing(Part.QUORUM, "a leader, which needs a quorum of the nodes")]
+        if status["cluster"] is None or status["state"] != "Running":
+            return []
+        seen = Observed(
+            nodes=await api.nodes(),
+            quorum=await api.get("/quorum"),
+            volumes=await _wanted_volumes(api) if status.get("volumes") else [],
+            vms=await api.vms(),
+        )
+    except (NoApi, RequestRefused) as error:
+        return [unanswered(error)]
+    return find_missing(seen, started)
+
+
+def unanswered(error: NoApi | RequestRefused) -> Missing:
+    """Return what a failed read shows to be missing. Raises the error if waiting cannot help."""
+    if isinstance(error, RequestRefused) and error.status not in NO_LEADER_STATUSES:
+        raise error
+    return Missing(Part.QUORUM, f"the coordinator ({str(error).rstrip('.')})")
+
+
+async def _wanted_volumes(api: Api) -> list[Data]:
+    wanted = []
+    for volume in await api.get("/volumes"):
+        if volume["state"] == "offline":
+            resource = await api.get(path("resources", volume["disk"]))
+            if resource["wish"] == "off":
+                continue
+        wanted.append(volume)
+    return wanted
+
+
+class Clock(Protocol):
+    """A `Session` is one."""
+
+    def now(self) -> float: ...
+
+    async def sleep(self) -> None: ...
+
+
+async def wait_until_settled(
+    read: Callable[[], Awaitable[Sequence[Missing]]],
+    clock: Clock,
+    done: str,
+    *,
+    timeout_s: float = WAIT_TIMEOUT_S,
+    blocked_wait_s: float = BLOCKED_WAIT_S,
+) -> Sequence[Missing]:
+    """Poll `read` until nothing is missing but what is blocked, and return that.
+
+    Raises Inconclusive after `timeout_s`. Its message begins with `done`, which says what the
+    command has achieved.
+    """
+    began_at = clock.now()
+    only_blocked_since: float | None = None
+    while missing := await read():
+        now = clock.now()
+        is_late = now >= began_at + timeout_s
+        if all(each.is_blocked for each in missing):
+            only_blocked_since = now if only_blocked_since is None else only_blocked_since
+            is_given_up = all(each.has_failed for each in missing)
+            if is_late or is_given_up or now >= only_blocked_since + blocked_wait_s:
+                break
+        elif is_late:
+            raise Inconclusive(
+                f"{done}, but the cluster has not settled after {timeout_s:g} s. It is waiting for "
+                f"{describe(missing)}: see hvlab status and hvlab events"
+            )
+        else:
+            only_blocked_since = None
+        await clock.sleep()
+    return missing
+
+
+def blocked_warning(blocked: Sequence[Missing]) -> str:
+    return f"warning: still waiting for {describe(blocked)}: see hvlab status"
+
+
+async def wait_for_started_nodes(session: Session, nodes: Collection[str], done: str) -> None:
+    """Wait until the cluster has settled as far as these nodes are concerned."""
+    blocked = await wait_until_settled(lambda: read_missing(session.api, nodes), session, done)
+    if blocked:
+        session.stderr.print(blocked_warning(blocked), soft_wrap=True)

@@ -1,0 +1,33 @@
+"""Waits for the cluster after a fault has ended."""
+
+from lab.deploy.settling import Note, api_of, until_settled
+from lab.faults.active import ActiveFaults
+from lab.faults.effects import Killed
+from lab.home import LabRecord, find_record
+
+
+def has_fault_in_force(lab: LabRecord) -> bool:
+    """Return whether the list has a fault that has taken effect, other than a kill.
+
+    Callers look at the programs themselves, because a kill stays listed until somebody checks.
+    """
+    return any(
+        fault.state != "armed"
+        and (fault.holder or not all(isinstance(effect, Killed) for effect in fault.effects))
+        for fault in ActiveFaults(lab).stored().faults
+    )
+
+
+async def until_recovered(lab: LabRecord, done: str, note: Note) -> None:
+    """Wait until the cluster has settled. Raises Inconclusive, whose message begins with `done`.
+
+    While another fault is in force, there is no telling what the cluster can reach, so the wait
+    ends at once. A node that is off counts as such a fault.
+    """
+
+    def has_no_fault() -> bool:
+        record = find_record(lab.state_dir)
+        return record is not None and not record.exited() and not has_fault_in_force(record)
+
+    nodes = [node.name for node in lab.nodes]
+    await until_settled(api_of(lab), done, note, nodes=nodes, is_expected=has_no_fault)
