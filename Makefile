@@ -32,7 +32,7 @@ COMPILE := $(VENV)/bin/python -W ignore -m compileall -qq -j 0
 # The last worker runs simulations, while the live tests of the others wait.
 PYTEST := PYTHONDONTWRITEBYTECODE= $(VENV)/bin/python -m pytest -q --dist loadfile --no-loadscope-reorder --max-worker-restart=0
 
-.PHONY: help help-all bytecode setup setup-extended demo demo-linux test test-extended test-all test-pythons test-fast check check-types docs sim chaos chaos-storage explore fuzz bench \
+.PHONY: help help-all bytecode setup setup-extended demo demo-linux test test-sample test-extended test-all test-pythons test-fast check check-types docs sim chaos chaos-storage explore fuzz bench \
 	traces trace-accuracy bench-setup linux-faults linux-migrations console-commands help-examples install-test links model mutants rehearsal-runs rehearse-mutants soak clean compose-up compose-demo compose-test compose-down
 
 ##@ Get started
@@ -62,7 +62,6 @@ setup: $(INSTALLED) bytecode ## create .venv, get PowerShell, compile its module
 
 setup-extended: setup ## also get the newest Python and the oldest PowerShell; as root, install system-packages-extended.txt
 	$(call install_system_packages,system-packages-extended.txt)
-	@$(VENV)/bin/python -m tests.support.dataclass_cache
 	@$(VENV)/bin/python -m tests.support.other_versions || echo "setup: the tests with other versions will be skipped"
 	@$(VENV)/bin/python -m tests.lint.linters --install || echo "setup: the tests of the linters will be skipped"
 
@@ -79,6 +78,9 @@ clean: ## remove .venv, caches and build products
 
 test: $(INSTALLED) bytecode ## run the pure and simulated tests and some live ones; needs no system package
 	@$(PYTEST) -n 3 --tier=basic tests
+
+test-sample: $(INSTALLED) bytecode ## as `make test`, with only a tenth of the pure and simulated tests; for a second Python
+	@$(PYTEST) -n 3 --tier=basic --sample=10 tests
 
 test-extended: setup-extended ## run the other live tests, the slow tests and the seeds; as root, install system packages first
 	@$(PYTEST) -n 4 --tier=extended tests

@@ -32,14 +32,14 @@ RUN . /packages/trust.sh && python3 -m venv /opt/hvlab \
         --requirement /packages/requirements-runtime.lock
 
 # The next stages copy only what their programs import, so that other changes of the source download
-# and compile nothing. Two base classes stand in for the lists of errors, which change often.
+# and compile nothing.
 FROM dependencies AS powershell
 ARG POWERSHELL=yes
 ARG HVLAB_CONDA_MIRROR
 WORKDIR /source
+COPY hvlab/_client_errors.py hvlab/
+COPY protocol/errors.py protocol/
 COPY protocol/io/user_cache.py protocol/io/
-RUN mkdir cli && echo 'class CliError(Exception): pass' >cli/errors.py \
-    && echo 'class Refused(Exception): message = property(str)' >protocol/errors.py
 COPY cli/pwsh/io/cache.py cli/pwsh/io/download.py cli/pwsh/io/install.py cli/pwsh/io/
 RUN . /packages/trust.sh && if [ "$POWERSHELL" = no ]; then mkdir /opt/powershell; \
     elif [ -d /packages/powershell ]; then mv /packages/powershell /opt/powershell; \

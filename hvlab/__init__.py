@@ -12,71 +12,22 @@ Installing hvlab also provides the pytest fixtures `lab` and `cluster`. See
 docs/how-to/testing-your-cluster.md.
 """
 
-from hvlab.calls import Call
-from hvlab.clients import Clients
-from hvlab.errors import Failed, Inconclusive, LabError, NotSeen, Refused, Unreachable, Violated
-from hvlab.faults import ArmedFault, Fault, FaultName
-from hvlab.gaps import Gap
-from hvlab.io.experiment import run_experiment
-from hvlab.lab import Lab
-from hvlab.remoting import (
-    CommandFailed,
-    CommandResult,
-    ErrorRecord,
-    ScriptFailed,
-    ScriptResult,
-    WinrmEndpoint,
-)
-from hvlab.state import (
-    ClusterState,
-    DiskIo,
-    Disruption,
-    Drain,
-    Event,
-    Migration,
-    Network,
-    Node,
-    OpenMigration,
-    Vm,
-    Volume,
-    Votes,
-    Witness,
-)
+import importlib
+from typing import TYPE_CHECKING
 
-__all__ = [
-    "ArmedFault",
-    "Call",
-    "Clients",
-    "ClusterState",
-    "CommandFailed",
-    "CommandResult",
-    "DiskIo",
-    "Disruption",
-    "Drain",
-    "ErrorRecord",
-    "Event",
-    "Failed",
-    "Fault",
-    "FaultName",
-    "Gap",
-    "Inconclusive",
-    "Lab",
-    "LabError",
-    "Migration",
-    "Network",
-    "Node",
-    "NotSeen",
-    "OpenMigration",
-    "Refused",
-    "ScriptFailed",
-    "ScriptResult",
-    "Unreachable",
-    "Violated",
-    "Vm",
-    "Volume",
-    "Votes",
-    "WinrmEndpoint",
-    "Witness",
-    "run_experiment",
-]
-__version__ = "0.7.0"
+__version__ = "0.8.0"
+
+if TYPE_CHECKING:
+    from hvlab._public import *  # noqa: F403
+else:
+    # Every pytest run and every command imports this package, and most of them need none of it.
+    def __getattr__(name: str) -> object:
+        if name == "__all__" or not name.startswith("_"):
+            public = importlib.import_module("hvlab._public")
+            globals().update({each: getattr(public, each) for each in ("__all__", *public.__all__)})
+        if name not in globals():
+            raise AttributeError(f"module 'hvlab' has no attribute {name!r}")
+        return globals()[name]
+
+    def __dir__() -> list[str]:
+        return sorted({*__getattr__("__all__"), *globals()})

@@ -9,8 +9,10 @@ import threading
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any, Literal, Self, TypedDict
 
+from hvlab._paths import child_environment
 from hvlab.errors import Inconclusive, LabError, Refused, is_expected
-from hvlab.io.command import ERRORS, HVLAB, in_thread, kill_group
+from hvlab.io.command import ERRORS, HVLAB, in_thread
+from hvlab.io.processes import PipedChild, kill_group
 
 __tracebackhide__ = is_expected
 
@@ -109,7 +111,10 @@ class Fault:
                 raise
 
     async def heal(self) -> None:
-        """End this fault and no other. It may have ended already."""
+        """End this fault and no other. It may have ended already.
+
+        If no fault is left, wait until the cluster has settled, or raise `Inconclusive`.
+        """
         if self.id:
             await self._heal(self.id)
         self._is_released = True
@@ -125,19 +130,17 @@ class ArmedFault(Fault):
         options: Sequence[str],
         env: Mapping[str, str] | None,
         _hvlab: Sequence[str] = HVLAB,
+        _heal_listed: Callable[[int], Awaitable[object]] | None = None,
     ) -> None:
         super().__init__(kind, target, 0, lambda _id: in_thread(self._release))
+        self._heal_listed = _heal_listed
         self._text_by_state: dict[str, str] = {}
         self._error_code, self._last_message = "", "hvlab fault arm ended without a reply"
         # `cat` ends with its input, so the fault also ends if this process is killed.
-        self._process = subprocess.Popen(
-            [*_hvlab, "fault", "arm", *options, "--json", "--while", "cat", "--", kind, target],
-            stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            errors="replace",
-            env=env,
-            start_new_session=True,
+        holding = ["--json", "--no-wait", "--while", "cat"]
+        self._process = PipedChild(
+            [*_hvlab, "fault", "arm", *options, *holding, "--", kind, target],
+            env or child_environment(),
         )
         self._reader = threading.Thread(target=self._read_states, daemon=True)
         self._reader.start()
@@ -155,9 +158,11 @@ class ArmedFault(Fault):
         await self._reach("fired", within_s)
 
     async def heal(self) -> None:
-        """End the fault. Raises `Inconclusive` if it never fired or had no effect."""
+        """As `Fault.heal`. Also raises `Inconclusive` if it never fired or had no effect."""
         await self._heal(self.id)
         self._require("healed")
+        if self._heal_listed is not None:
+            await self._heal_listed(self.id)  # which has only to wait for the cluster
 
     async def _reach(self, state: str, within_s: float) -> None:
         deadline = asyncio.get_running_loop().time() + within_s
@@ -172,13 +177,12 @@ class ArmedFault(Fault):
     def _require(self, state: str) -> None:
         """Raise the error with which the process ended, unless it reached the state."""
         if state not in self._text_by_state:
-            code = self._process.wait()
+            code = self._process.child.wait()
             is_refusal = self._error_code and "armed" not in self._text_by_state
             kind: type[LabError] = ERRORS.get(code, Refused) if is_refusal else Inconclusive
             raise kind(self._last_message, self._error_code)
 
     def _read_states(self) -> None:
-        assert self._process.stdout is not None
         with self._process.stdout as lines:
             for line in lines:
                 try:
@@ -193,17 +197,16 @@ class ArmedFault(Fault):
                         self._last_message = line.strip()  # the last line of a traceback
 
     def _release(self, *, heals: bool = True) -> None:
-        assert self._process.stdin is not None
         self._is_released = True
         try:
             if heals:
-                self._process.stdin.close()
+                self._process.close_input()
                 with contextlib.suppress(subprocess.TimeoutExpired):
-                    self._process.wait(HEAL_TIMEOUT_S)
+                    self._process.child.wait(HEAL_TIMEOUT_S)
         finally:
-            kill_group(self._process)
-            self._process.stdin.close()
-            self._process.wait()
+            kill_group(self._process.child)
+            self._process.close_input()
+            self._process.child.wait()
         self._reader.join()
 
 

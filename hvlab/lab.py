@@ -44,7 +44,7 @@ from hvlab.faults import (
 )
 from hvlab.io.api import Api
 from hvlab.io.calls import read_calls
-from hvlab.io.command import Command, CommandPool, in_thread
+from hvlab.io.command import BATCH, Command, CommandPool, in_thread
 from hvlab.io.container_images import convert_image
 from hvlab.io.guest_ports import PortForwards, find_endpoint
 from hvlab.io.shell import run_shell
@@ -140,7 +140,10 @@ class Lab:
         )
         self._is_compose = fabric == "compose"
         self._shared_command = None if self._is_compose else _command
-        self._command = Command(COMPOSE_OWNER) if self._is_compose else _command or Command()
+        owner = COMPOSE_OWNER if self._is_compose else BATCH
+        self._command = self._shared_command or Command(
+            owner, holds_fork_server=not self._is_compose
+        )
         self._pool = CommandPool(self._command)
         self._site: Site | None = None
         self._site_pool = self._pool
@@ -280,8 +283,6 @@ class Lab:
         if not self._is_compose:
             self._command.start()
             self._site = Site(name=self.name, env=self._command.env)
-            if self._checks:
-                self._checker = self._site.observer()  # it loads while the lab starts
         with tempfile.NamedTemporaryFile("w", suffix=".yaml") as file:
             topology = self._topology
             if "\n" in topology:
@@ -339,14 +340,22 @@ class Lab:
                 for text in (*verdict["violations"], *verdict.get("overdue", ())):
                     error.add_note(f"Violated: {text}")
 
-    def _heal_own_faults(self) -> None:
+    def _heal_own_faults(self) -> bool:
+        """Heal them, and wait until the cluster has settled. Return whether there were any."""
         for held in reversed(self._faults.active):
             held._release()
-        ids = [f"--id={fault.id}" for fault in self._injected if not fault._is_released]
+        own = (*self._faults.all, *(fault for fault in self._injected if not fault._is_released))
+        had_faults = bool(own or self._injected)
         self._injected.clear()
         self._faults.awaiting_hit.clear()
-        if ids:
+        if ids := [f"--id={fault.id}" for fault in own if fault.id]:
             self._find_site().ask("fault", "heal", *ids)
+        return had_faults
+
+    def _members(self) -> set[str]:
+        """Return the nodes that are members of the cluster now. Blocks."""
+        nodes = self._command.run("status", *self._selector)[1].get("nodes", ())
+        return {node["name"] for node in nodes if node["state"] in ("Up", "Paused")}
 
     def _abandon(self) -> None:
         """End the armed faults and the checker without their verdicts."""
@@ -614,6 +623,8 @@ class Lab:
     async def heal_all(self) -> None:
         """End every fault of the lab, whoever injected it, and start every node that is off.
 
+        Returns once the cluster has settled. Raises `Inconclusive` if it does not.
+
         ```python
         await lab.heal_all()
         ```
@@ -627,7 +638,7 @@ class Lab:
     async def _hold(self, kind: str, target: str, options: Mapping[str, object]) -> ArmedFault:
         site = await in_thread(self._find_site)
         words = [*site.selector, *_options(options)]
-        fault = ArmedFault(kind, target, words, site.env, site.module("lab"))
+        fault = ArmedFault(kind, target, words, site.env, site.module("lab"), self._heal_listed)
         with _python_terms():
             return await self._faults.add(self._unawaited.watch(fault))
 

@@ -15,9 +15,9 @@ import pytest
 import uvloop
 
 from hvlab._paths import PACKAGES
-from lab.process.fork_server import use_fork_server
+from hvlab.io.fork_server import use_fork_server
 from lab.process.watchdog import use_watchdog
-from tests.support import costs, forked_commands, forking, scheduling, tiers
+from tests.support import costs, forking, scheduling, tiers
 from tests.support.tiers import Tier
 from tests.support.time_limit import TimeLimit
 from tests.support.virtual_time import VirtualTimeLoop
@@ -58,6 +58,12 @@ def pytest_asyncio_loop_factories(
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption(
         "--tier", action="append", type=Tier, choices=list(Tier), help="Run only these tiers."
+    )
+    parser.addoption(
+        "--sample",
+        type=int,
+        metavar="N",
+        help="Of each file's pure and simulated tests, run only the first and every Nth after it.",
     )
     parser.addoption(
         "--time-limit", type=float, metavar="SECONDS", help="Each test's limit, or 0 for none."
@@ -108,6 +114,8 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         for problem in (mark.args[0] for mark in item.iter_markers("needs_package")):
             if problem:
                 item.add_marker(pytest.mark.skip(reason=problem))
+    if step := config.getoption("sample"):
+        items[:] = tiers.sample(items, step)
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -116,8 +124,6 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
     tiers.basic_test = item.nodeid if tiers.tier_of(item) is Tier.BASIC else None
     if item.get_closest_marker("live"):
         share_fork_server(item.config)
-    if "live" in folders(item):
-        forked_commands.start_server()
 
 
 def share_fork_server(config: pytest.Config) -> None:

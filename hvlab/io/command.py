@@ -3,10 +3,7 @@
 import asyncio
 import contextlib
 import json
-import os
 import shlex
-import signal
-import subprocess
 import sys
 import threading
 from collections.abc import Callable, Mapping, Sequence
@@ -16,19 +13,13 @@ from typing import Any, TypeVar
 
 from hvlab._paths import child_environment
 from hvlab.errors import Failed, Inconclusive, LabError, Refused, Unreachable, is_expected
+from hvlab.io.fork_server import hold_fork_server
+from hvlab.io.processes import PipedChild, kill_group
 
 __tracebackhide__ = is_expected
 
-# The fork server takes longest to start, so it is launched before the CLI is imported.
-BOOTSTRAP = """
-from lab.process.fork_server import use_fork_server
-with use_fork_server():
-    from lab.start import main
-    main()
-"""
-BATCH = (sys.executable, "-c", BOOTSTRAP, "batch", "--json")
 HVLAB = (sys.executable, "-m", "lab")
-PLAIN_BATCH = (*HVLAB, "batch", "--json")
+BATCH = (*HVLAB, "batch", "--json")
 
 T = TypeVar("T")
 
@@ -49,22 +40,32 @@ class Command:
     """An `hvlab batch` process, which runs commands one at a time.
 
     The labs that it started stop when it exits, and it exits when this process does, even on a
-    crash.
+    crash. With `holds_fork_server`, there is a fork server for as long as it runs.
     """
 
-    def __init__(self, argv: Sequence[str] = BATCH, env: Mapping[str, str] | None = None) -> None:
+    def __init__(
+        self,
+        argv: Sequence[str] = BATCH,
+        env: Mapping[str, str] | None = None,
+        *,
+        holds_fork_server: bool = False,
+    ) -> None:
         self._argv = argv
+        self._holds_fork_server = holds_fork_server
+        self._fork_server = contextlib.ExitStack()
         self.env = env
         """The environment, which is fixed at the first start: it says where the labs are."""
 
-        self._process: subprocess.Popen[str] | None = None
+        self._process: PipedChild | None = None
         self._lock = threading.Lock()
 
-    def start(self) -> "subprocess.Popen[str]":
+    def start(self) -> PipedChild:
         """Start the process, unless it runs already."""
         if self._process is None:
             self.env = self.env or child_environment()
-            self._process = _spawn(self._argv, self.env)
+            if self._holds_fork_server:
+                self._fork_server.enter_context(hold_fork_server(self.env))
+            self._process = PipedChild(self._argv, self.env)
         return self._process
 
     def run(self, *words: str) -> tuple[int, Any]:
@@ -96,17 +97,16 @@ class Command:
     def kill(self) -> None:
         """Stop the process without waiting for its command."""
         if process := self._process:
-            kill_group(process)
+            kill_group(process.child)
         self.end()
 
     def _end(self) -> None:
         process, self._process = self._process, None
-        if process is not None:
-            with process:
-                assert process.stdin is not None
-                with contextlib.suppress(BrokenPipeError):
-                    process.stdin.close()
-                process.wait()
+        with self._fork_server:
+            if process is not None:
+                with process.stdout:
+                    process.close_input()
+                    process.child.wait()
 
 
 class CommandPool:
@@ -115,7 +115,7 @@ class CommandPool:
     One process stands by. While it is busy, each further command gets a process of its own.
     """
 
-    def __init__(self, owner: Command, argv: Sequence[str] = PLAIN_BATCH) -> None:
+    def __init__(self, owner: Command, argv: Sequence[str] = BATCH) -> None:
         self._argv = argv
         self._owner = owner
         self._commands: set[Command] = set()
@@ -167,29 +167,8 @@ async def in_thread(work: Callable[[], T]) -> T:
         executor.shutdown(wait=False)
 
 
-def kill_group(process: "subprocess.Popen[Any]") -> None:
-    """Kill a process that leads a session, with the children that have not left its group."""
-    if process.poll() is None:
-        with contextlib.suppress(ProcessLookupError):
-            os.killpg(process.pid, signal.SIGKILL)
-
-
-def _spawn(argv: Sequence[str], env: Mapping[str, str]) -> "subprocess.Popen[str]":
-    return subprocess.Popen(
-        argv,
-        stdin=subprocess.PIPE,
-        stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT,
-        text=True,
-        env=env,
-        start_new_session=True,  # Ctrl-C goes only to this process, which stops the labs cleanly
-    )
-
-
-def _send_command(process: "subprocess.Popen[str]", command: str) -> tuple[int, Any]:
+def _send_command(process: PipedChild, command: str) -> tuple[int, Any]:
     """Send a command and return its exit code and output."""
-    assert process.stdin is not None
-    assert process.stdout is not None
     last_output = "no output"
     with contextlib.suppress(BrokenPipeError):
         process.stdin.write(f"{command}\n")

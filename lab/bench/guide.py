@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 
+from hvlab.io.fork_server import use_fork_server
 from lab.bench.benchmark import (
     Options,
     PartResult,
@@ -15,7 +16,6 @@ from lab.experiment.conditions import Unsupported
 from lab.experiment.design import BUILTIN, Experiment, load_experiment
 from lab.experiment.runs import Run
 from lab.experiment.theory import TOLERANCE
-from lab.process.fork_server import use_fork_server
 from lab.report.page import TONES, Section, Table
 
 THEORY = f"Where the link is the limit, the copy is within {TOLERANCE * 100:g} % of theory"

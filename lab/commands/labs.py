@@ -308,12 +308,10 @@ def up(
     If the lab exists, resume it with its VMs, disks, settings and log, and apply what has changed
     in the topology. That deletes no VM or disk. Without TOPOLOGY, an existing lab keeps its own.
     """
-    from lab.process.fork_server import use_fork_server
+    from hvlab.io.fork_server import use_fork_server
 
-    # The fork server starts while the rest is imported. It serves loopback only: a process that
-    # enters a namespace must be started on its own.
-    if fabric in (None, "loopback") and not rootless:
-        ctx.with_resource(use_fork_server())
+    if not rootless:
+        ctx.with_resource(use_fork_server())  # it starts while the rest is imported
     from lab.topology.topology import find_topology, load_stored_topology
 
     spec = find_topology(topology, personality=personality)
@@ -358,6 +356,7 @@ def up(
         from lab.net.netns.rootless import create_user_namespace
 
         create_user_namespace()
+        ctx.with_resource(use_fork_server())  # only one in these namespaces can serve
     resumes = not fresh and home().has_data(spec.name)
     default_fabric = previous.fabric if resumes and previous is not None else "loopback"
     note = progress_printer(as_json)

@@ -16,6 +16,7 @@ from cli.errors import CliError
 from cli.io.client import Client
 from cli.io.runner import run
 from cli.io.terminal import Terminal
+from hvlab.io.fork_server import use_fork_server
 from lab.cluster import Data, prepare_linux_guests
 from lab.console_host.launch import listen, start_console
 from lab.demo import checks
@@ -29,7 +30,6 @@ from lab.deploy.supervisor import stop_lab
 from lab.errors import LabError
 from lab.home import Home, LabRecord
 from lab.net.vmswitch.config import running_switch
-from lab.process.fork_server import use_fork_server
 from lab.process.interrupts import cancel_on_signals, uninterrupted
 from lab.process.procfs import descendants, is_running
 from lab.topology.topology import Timing, Topology, builtin, load_topology

@@ -41,9 +41,18 @@ def enter(namespace: str) -> None:
         netns.setns(namespace, flags=0, fork=False)
 
 
+def enter_descriptor(namespace: int) -> None:
+    """Move the calling thread into the namespace whose file is open as `namespace`."""
+    _check_result(ctypes.CDLL(None, use_errno=True).setns(namespace, CLONE_NEWNET))
+
+
 def enter_new_namespace() -> None:
     """Move the calling thread into a namespace without a name, which ends with the thread."""
-    if ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWNET):
+    _check_result(ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWNET))
+
+
+def _check_result(result: int) -> None:
+    if result:
         number = ctypes.get_errno()
         raise OSError(number, os.strerror(number))
 

@@ -12,9 +12,9 @@ from pathlib import Path
 from typing import IO, Any
 
 from hvlab._paths import ROOT, child_environment
+from hvlab.io.fork_server import try_fork
 from lab.errors import LabError, StartFailed
-from lab.process import fork_server
-from lab.process.namespaces import run_in_namespace
+from lab.process import namespaces
 from lab.process.procfs import Process, descendants, is_running, send_signal, stat
 
 READY_LINE_BYTES_MAX = 64 * 1024
@@ -58,26 +58,11 @@ def spawn(
     try:
         with log.open("ab") as output:
             log_from = output.tell()
-
-            def begin() -> "subprocess.Popen[bytes]":
-                return subprocess.Popen(
-                    [*argv, *(("--ready-fd", str(writer)) if reports_ready else ())],
-                    stdin=subprocess.DEVNULL,
-                    stdout=output,
-                    stderr=subprocess.STDOUT,
-                    pass_fds=(*inherit, writer) if reports_ready else inherit,
-                    start_new_session=True,
-                    cwd=ROOT,
-                    env=child_environment(),
-                )
-
-            process = fork_server.try_fork(argv, output.fileno(), writer) if not namespace else None
+            ready = (writer,) if reports_ready else ()
+            command = [*argv, *(("--ready-fd", str(writer)) if reports_ready else ())]
+            process = None if inherit else _fork(command, output.fileno(), ready, namespace)
             if process is None:
-                child = run_in_namespace(namespace, begin) if namespace else begin()
-                _children[child.pid] = child
-                now = stat(child.pid)
-                assert now is not None, "a child stays in the table until it is reaped"
-                process = now.process
+                process = _start(command, output.fileno(), (*inherit, *ready), namespace)
     except OSError as exc:
         pipe.close()
         raise StartFailed(f"cannot start {name} ({argv[0]}: {exc.strerror or exc})") from exc
@@ -86,6 +71,49 @@ def spawn(
     if not reports_ready:
         pipe.close()
     return SpawnedProcess(name, process, pipe, log, log_from)
+
+
+def _fork(argv: Sequence[str], log: int, passed: Sequence[int], namespace: str) -> Process | None:
+    """Have the fork server start a program. Return None if it does not."""
+    with contextlib.ExitStack() as opened:
+
+        def open_file(path: Path) -> int:
+            return opened.enter_context(path.open("rb")).fileno()
+
+        descriptors = {0: open_file(Path(os.devnull)), 1: log, 2: log}
+        forked = try_fork(
+            argv,
+            child_environment(),
+            descriptors | {descriptor: descriptor for descriptor in passed},
+            folder=ROOT,
+            namespace=open_file(namespaces.FOLDER / namespace) if namespace else None,
+        )
+    if forked is None:
+        return None
+    forked.detach()
+    return Process(forked.pid, forked.start_time)
+
+
+def _start(argv: Sequence[str], log: int, passed: Sequence[int], namespace: str) -> Process:
+    """Start a program as a child of this process."""
+
+    def begin() -> "subprocess.Popen[bytes]":
+        return subprocess.Popen(
+            argv,
+            stdin=subprocess.DEVNULL,
+            stdout=log,
+            stderr=subprocess.STDOUT,
+            pass_fds=passed,
+            start_new_session=True,
+            cwd=ROOT,
+            env=child_environment(),
+        )
+
+    child = namespaces.run_in_namespace(namespace, begin) if namespace else begin()
+    _children[child.pid] = child
+    now = stat(child.pid)
+    assert now is not None, "a child stays in the table until it is reaped"
+    return now.process
 
 
 async def wait_until_ready(started: SpawnedProcess, within_s: float) -> dict[str, Any]:

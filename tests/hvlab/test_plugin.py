@@ -104,3 +104,36 @@ def test_what_was_not_tested_is_reported_from_a_worker_of_xdist(tmp_path):
     summary = run.stdout.partition("what hvlab could not check")[2]
     assert "I1, I17: sleepy, because" in summary
     assert "I5: migration 1 of busy, because" in summary
+
+
+UNRELATED = """
+import sys
+
+def test_first(): ...
+
+def test_hvlab_is_not_loaded():
+    loaded = {name for name in sys.modules if name.startswith("hvlab.")}
+    assert loaded == {"hvlab.plugin", "hvlab._plugin_names", "hvlab.errors"}
+
+def test_names_are_there_once_they_are_used():
+    import hvlab
+    assert hvlab.state.Vm is hvlab.Vm
+    assert {"Lab", "__version__"} <= set(dir(hvlab))
+    assert not hasattr(hvlab, "Laboratory")
+"""
+
+
+@pytest.mark.slow
+def test_unrelated_run_loads_only_the_hooks(tmp_path: Path) -> None:
+    (tmp_path / "test_unrelated.py").write_text(UNRELATED)
+
+    run = subprocess.run(
+        [sys.executable, "-m", "pytest", "-p", "hvlab.plugin", "-p", "no:cacheprovider"],
+        cwd=tmp_path,
+        env={**os.environ, "PYTHONPATH": str(ROOT)},
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+
+    assert "3 passed" in run.stdout, run.stdout

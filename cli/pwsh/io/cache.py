@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from pathlib import Path
 
-from cli.errors import CliError
+from hvlab._client_errors import CliError
 from protocol.io import user_cache
 
 locked = user_cache.locked

@@ -8,9 +8,9 @@ import sys
 from collections.abc import Mapping
 from pathlib import Path
 
-from cli.errors import CliError
 from cli.pwsh.io.cache import cache_folder, locked
 from cli.pwsh.io.download import LOGIN_VARIABLE
+from hvlab._client_errors import CliError
 
 VARIABLE = "HVLAB_PWSH"
 TESTED_VERSIONS = ("7.5", "7.6")

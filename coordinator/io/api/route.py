@@ -73,6 +73,7 @@ class Route:
 
 Method = TypeVar("Method", bound=Callable[[Any, Call], Awaitable[Reply]])
 _DECLARED: dict[object, Callable[[Handler], Route]] = {}
+DECLARED_PATHS: set[str] = set()
 
 
 def route(
@@ -99,6 +100,7 @@ def route(
         summary = (getdoc(handler) or "").partition("\n")[0].removesuffix(".")
         described = partial(Route, method, path, name, summary, response_type)
         _DECLARED[handler] = lambda bound: described(bound, status, body, query, errors)
+        DECLARED_PATHS.add(path)
         return handler
 
     return declare

@@ -24,7 +24,7 @@ from coordinator.io.api.docs_page import docs_page
 from coordinator.io.api.models import NAME_CHARS_MAX, Body
 from coordinator.io.api.openapi import document
 from coordinator.io.api.pacing import EncodedJson, to_json
-from coordinator.io.api.route import BASE, REQUIRE_QUORUM, Call, Reply, Route, error
+from coordinator.io.api.route import BASE, DECLARED_PATHS, REQUIRE_QUORUM, Call, Reply, Route, error
 from coordinator.io.api.validation_errors import describe_error
 from coordinator.status.io.metrics_page import MetricsPage
 from coordinator.status.io.schemas import Status, StatusSummary
@@ -77,6 +77,21 @@ Rejections = Callable[[], list[dict[str, Any]]]
 """Returns this process's recent authentication failures, which belong to no one cluster."""
 
 
+def _pattern(path: str) -> str:
+    return path.replace("}", ":[^/]+}")  # by default, a name cannot have braces
+
+
+def compile_patterns() -> None:
+    """Put the routes' regular expressions into the cache of `re`, for processes forked later.
+
+    Compiling them is half of what a coordinator does to start.
+    """
+    router = web.UrlDispatcher()
+    for path in DECLARED_PATHS:
+        for base in (BASE, CLUSTER_BASE):
+            router.add_resource(base + _pattern(path))
+
+
 def application(
     routes: Collection[Route],
     stream: EventStream,
@@ -96,7 +111,7 @@ def application(
         middlewares=[_error_middleware(allowed_names, authenticator)],
     )
     for route in routes:
-        pattern = route.path.replace("}", ":[^/]+}")  # by default, a name cannot have braces
+        pattern = _pattern(route.path)
         app.router.add_route(
             route.method, BASE + pattern, _handler(_with_rejections(route, rejected))
         )

@@ -9,7 +9,7 @@ from typing import Any
 
 from cli.errors import EXIT_OK, CliError, Inconclusive, UsageError, error_json
 from hvlab._paths import child_environment
-from hvlab.io.command import PLAIN_BATCH, Command, in_thread
+from hvlab.io.command import BATCH, Command, in_thread
 from lab.faults.active import ActiveFaults
 from lab.faults.armed import FAULT_ERRORS, ArmedFault
 from lab.faults.impact import SLOWS
@@ -294,7 +294,7 @@ class Activities:
 
     def _new_process(self) -> Command:
         home = Home.containing(self._lab)
-        process = Command(PLAIN_BATCH, {**child_environment(), "HVLAB_HOME": str(home.root)})
+        process = Command(BATCH, {**child_environment(), "HVLAB_HOME": str(home.root)})
         self._processes.append(process)
         return process
 

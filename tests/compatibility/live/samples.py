@@ -11,6 +11,7 @@ from tests.compatibility.live.batch import NOT_YET, TIMEOUT_S, environment
 from tests.compatibility.live.tours import HOSTS, NETWORKS, SMALL, run_all, up, wait_for_steps
 from tests.live.machines import running_machines
 from tests.support.compatibility.stored import superblock_of
+from tests.support.forked_commands import run_hvlab
 
 VM_LAB = """\
 name: vms
@@ -91,8 +92,7 @@ It stands in for a kernel, which a saved state would otherwise bring into the re
 
 def hvlab(folder, *args, text=""):
     """Run a command that a batch cannot, because it uses standard input. Return its output."""
-    argv, env = [sys.executable, "-m", "lab", *args], environment(folder)
-    done = subprocess.run(argv, input=text, env=env, capture_output=True, text=True, timeout=180)
+    done = run_hvlab(*args, env=environment(folder), text=text)
     assert done.returncode == 0, (args, done.stdout, done.stderr)
     return done.stdout
 
@@ -260,8 +260,8 @@ def write_interrupted_experiment(folder):
 
 def report_of(folder, line):
     """Return the JSON of a command whose exit code depends on the machine's load."""
-    argv = [sys.executable, "-m", "lab", *line.split(), "--json"]
-    done = subprocess.run(argv, cwd=folder, env=environment(folder), stdout=subprocess.PIPE)
+    done = run_hvlab(*line.split(), "--json", env=environment(folder), cwd=folder)
+    sys.stderr.write(done.stderr)
     report = json.loads(done.stdout)
     assert "error" not in report, (line, report)
     return report

@@ -5,18 +5,24 @@ import os
 import signal
 import subprocess
 import sys
+from pathlib import Path
 
 import psutil
+import pytest
 
+from hvlab import Lab
 from hvlab._paths import FORK_SERVER_VARIABLE, child_environment
+from hvlab.io.command import BATCH
+from hvlab.io.fork_server import REQUEST_BYTES_MAX, UNKNOWN_EXIT_CODE, use_fork_server
+from hvlab.io.processes import PipedChild, kill_group
 from lab.deploy.supervisor import kill_node, restart_node
 from lab.home import read_record
 from lab.polling import until
-from lab.process.fork_server import use_fork_server
 from lab.process.procfs import is_running, stat, with_variable
 from lab.process.spawn import kill
 from tests.live.cli import ROOT
 from tests.live.cluster import live_cluster
+from tests.live.wires import needs_rights
 from tests.support.environment import without_settings
 from tests.support.other_user import needs_other_user
 from tests.support.pwsh import needs_pwsh
@@ -86,6 +92,83 @@ async def test_descendant_is_served_with_its_environment_unless_python_would_dif
 
         node = await restart_by_command(cluster, "node2", PYTHONPATH=str(tmp_path))
         assert not is_forked(node)
+
+
+async def programs_of_a_failure_test(home, **options):
+    """Return for each program of a checked lab with an armed fault whether it was forked."""
+    async with Lab(nodes=3, check=True, **options) as lab:
+        await lab.create_vm("vm1", node="node1")
+        await lab.arm("kill", "target", at="copy")
+        found = with_variable("HVLAB_HOME", lambda value: value == str(home))
+        leaders = [psutil.Process(each.pid) for each in found if os.getsid(each.pid) == each.pid]
+        forked = [(leader.cmdline()[2], is_forked(leader)) for leader in leaders]
+        assert (await lab.migrate("vm1", to="node2")).outcome == "failed"
+    assert with_variable("HVLAB_HOME", lambda value: value == str(home)) == ()
+    return forked
+
+
+PROGRAMS_OF_A_TEST = {"agent", "coordinator", "lab", "lab.commands.observers"}
+
+
+@pytest.mark.parametrize("fabric", ["loopback", pytest.param("netns", marks=needs_rights)])
+async def test_every_program_of_a_failure_test_is_forked(fabric, tmp_path, monkeypatch):
+    monkeypatch.setenv("HVLAB_HOME", str(tmp_path))
+
+    programs = await programs_of_a_failure_test(tmp_path, fabric=fabric)
+
+    assert set(programs) == {(name, True) for name in PROGRAMS_OF_A_TEST}
+
+
+async def test_failure_test_works_with_a_real_start_of_every_program(tmp_path, monkeypatch):
+    monkeypatch.setenv("HVLAB_HOME", str(tmp_path))
+    for name in ("FIRST_HALF", "SECOND_HALF"):  # no request can hold this environment
+        monkeypatch.setenv(name, "x" * (REQUEST_BYTES_MAX // 2))
+
+    programs = await programs_of_a_failure_test(tmp_path)
+
+    assert set(programs) == {(name, False) for name in PROGRAMS_OF_A_TEST}
+
+
+def ended(process):
+    process.close_input()
+    with process.stdout:
+        return process.child.wait(120)
+
+
+def test_forked_command_has_its_launchers_folder_and_umask_and_reports_its_exit_code(tmp_path):
+    umask = os.umask(0o027)
+    try:
+        batch = PipedChild(BATCH, child_environment(), tmp_path)
+    finally:
+        os.umask(umask)
+    process = psutil.Process(batch.child.pid)
+
+    assert is_forked(process)
+    assert process.cwd() == str(tmp_path)
+    assert "Umask:\t0027" in Path(f"/proc/{process.pid}/status").read_text()
+    assert batch.child.poll() is None
+    batch.stdin.write("no-such-command\n")
+    assert ended(batch) == 2
+
+
+def test_signal_that_ended_a_forked_command_is_reported():
+    batch = PipedChild(BATCH, child_environment())
+
+    kill_group(batch.child)
+
+    assert ended(batch) == -signal.SIGKILL
+
+
+def test_command_that_outlives_its_server_is_awaited_and_never_called_successful(
+    tmp_path, monkeypatch
+):
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path))  # to get a server of this test's own
+    with use_fork_server():
+        batch = PipedChild(BATCH, child_environment())
+        assert is_forked(batch.child)
+
+    assert batch.child.poll() is None
+    assert ended(batch) == UNKNOWN_EXIT_CODE
 
 
 async def test_lab_outlives_its_fork_server(tmp_path, failure_logs, monkeypatch):

@@ -1,0 +1,100 @@
+"""The labs behind the pytest fixtures `lab` and `cluster`."""
+
+import contextlib
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+import pytest
+
+from hvlab._plugin_names import HIDDEN, MARKER
+from hvlab._verdicts import FAILED, USED
+from hvlab.errors import LabError, is_expected
+from hvlab.io.command import Command
+from hvlab.lab import Lab
+
+__tracebackhide__ = is_expected
+
+
+def dedicated_lab(
+    request: pytest.FixtureRequest, folders: pytest.TempPathFactory, command: Command
+) -> Iterator[Lab]:
+    with _create_lab(_marker_options(request), command) as lab:
+        _register_lab(request, lab, folders)
+        yield lab
+        lab._abandon()  # what is left belongs to a test that failed or was skipped
+
+
+def shared_lab(
+    request: pytest.FixtureRequest, folders: pytest.TempPathFactory, shared: "Shared"
+) -> Iterator[Lab]:
+    lab = shared.lab(_marker_options(request))
+    _register_lab(request, lab, folders)
+    lab._begin_check()
+    members = lab._members()
+    yield lab
+    is_reusable = not request.node.stash.get(FAILED, False) and not lab._faults.active
+    try:
+        if is_reusable and lab._heal_own_faults():
+            is_reusable = members <= lab._members()  # a quarantine outlasts its cause
+    except LabError:
+        is_reusable = False
+    if not is_reusable:
+        lab._abandon()
+        shared.end()
+    lab._faults.all.clear()
+    lab._transcripts.clear()
+
+
+class Shared:
+    """Holds the lab behind the `cluster` fixture and reuses it while the marker's arguments
+    match.
+    """
+
+    def __init__(self, command: Command) -> None:
+        self._command = command
+        self._lab: Lab | None = None
+        self._options: Mapping[str, Any] = {}
+        self._open = contextlib.ExitStack()
+
+    def lab(self, options: Mapping[str, Any]) -> Lab:
+        if self._lab is None or options != self._options:
+            self.end()
+            self._lab, self._options = (
+                self._open.enter_context(_create_lab(options, self._command)),
+                options,
+            )
+        return self._lab
+
+    def end(self) -> None:
+        self._lab = None
+        self._open.close()
+
+
+def _marker_options(request: pytest.FixtureRequest) -> Mapping[str, Any]:
+    """Return the keyword arguments of the test's closest `hvlab` marker."""
+    marker = request.node.get_closest_marker("hvlab")
+    if marker is not None and marker.args:
+        raise pytest.UsageError(f"the hvlab marker takes only keyword arguments: {MARKER}")
+    options = {} if marker is None else dict(marker.kwargs)
+    size = {"nodes", "topology"}  # either replaces the other
+    replaced = options.keys() | (size if options.keys() & size else set())
+    names = {name for other in request.node.iter_markers("hvlab") for name in other.kwargs}
+    if hidden := ", ".join(sorted(names - replaced)):
+        text = f"Only the closest marker counts, so {hidden} had no effect: repeat it there."
+        request.node.user_properties.append((HIDDEN, text))
+    if fabric := request.config.getoption("hvlab_fabric", None):
+        options["fabric"] = options.get("fabric") or fabric
+    return options
+
+
+def _create_lab(options: Mapping[str, Any], command: Command) -> Lab:
+    try:
+        return Lab(**options, _command=command)
+    except (TypeError, ValueError) as exc:
+        raise pytest.UsageError(f"invalid hvlab marker ({exc}): {MARKER}") from exc
+
+
+def _register_lab(
+    request: pytest.FixtureRequest, lab: Lab, folders: pytest.TempPathFactory
+) -> None:
+    request.node.stash.setdefault(USED, []).append((lab, folders))

@@ -1,0 +1,10 @@
+"""The pytest plugin's marker, and the names of the properties that it adds to reports."""
+
+MARKER = (
+    "hvlab(nodes=3, topology=..., personality=..., strict=False, fabric=..., relay=False, "
+    "winrm=False, check=False, compare_memory=True): configure the `lab` and `cluster` fixtures"
+)
+GAP = "hvlab gap"
+HIDDEN = "hvlab hidden marker"
+UNCHECKED = "hvlab not checked"
+IGNORED = "hvlab ignored"

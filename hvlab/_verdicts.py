@@ -1,0 +1,95 @@
+"""What the pytest plugin does after a test that has labs: their verdicts, and their reports."""
+
+import contextlib
+import json
+import re
+import shutil
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from hvlab._failure_report import sections
+from hvlab._plugin_names import GAP, IGNORED, UNCHECKED
+from hvlab.errors import Inconclusive, Violated, is_expected
+from hvlab.gaps import Gap
+from hvlab.io.journal import JournalReader
+from hvlab.lab import _UNCHECKED, Lab
+
+__tracebackhide__ = is_expected
+
+USED = pytest.StashKey[list[tuple[Lab, pytest.TempPathFactory]]]()
+FAILED = pytest.StashKey[bool]()
+SEEN_LINES = pytest.StashKey[set[str]]()
+GAP_READERS = pytest.StashKey[dict[Path, JournalReader]]()
+IGNORED_EVENT = re.compile(r'^.* text=("(?:[^"\\]|\\.)*") id=9160 .*$', re.MULTILINE)
+
+
+def add_violations(item: pytest.Item, failure: Exception) -> None:
+    for lab, _ in item.stash.get(USED, []):
+        lab._add_violations(failure)
+
+
+def conclude(item: pytest.Item) -> None:
+    """Fail a test that has passed, if one of its labs has another verdict."""
+    try:
+        for lab in _labs_among_fixtures(item):
+            lab._unawaited.conclude()
+        for lab, _ in item.stash.get(USED, []):
+            if not lab._conclude():
+                item.stash[FAILED] = True  # the next test must not get a lab that is still broken
+    except (Inconclusive, Violated) as error:
+        message = f"{type(error).__name__}: {error}"
+        raise pytest.fail.Exception(message, pytrace=False) from None
+
+
+def _labs_among_fixtures(item: pytest.Item) -> list[Lab]:
+    """Return the test's labs, including those of the user's own fixtures."""
+    values = (getattr(item, "funcargs", None) or {}).values()
+    return [value for value in values if isinstance(value, Lab)]
+
+
+def extend_report(item: pytest.Item, report: pytest.TestReport) -> None:
+    for lab, _ in item.stash.get(USED, []):
+        report.user_properties += _gap_properties(lab, item.config.stash)
+    while _UNCHECKED:
+        report.user_properties.append((UNCHECKED, _UNCHECKED.popleft()))
+    if not report.passed:
+        for lab in _labs_among_fixtures(item):
+            lab._unawaited.forget()  # or the next test of a shared lab would be blamed
+    if report.failed:
+        item.stash[FAILED] = True
+        for lab in _labs_among_fixtures(item):
+            if lab.api and lab.logs.is_dir():
+                report.sections.extend(sections(lab))
+        for lab, folders in item.stash.get(USED, []):
+            if lab.logs.is_dir():  # otherwise it has stopped, and its logs were saved earlier
+                lab._fetch_logs()
+                saved = shutil.copytree(lab.logs, folders.mktemp(lab.name) / "logs")
+                for number, (_, transcript) in enumerate(lab._transcripts, start=1):
+                    (saved / f"script-{number}.txt").write_bytes(transcript)
+                report.sections.append((f"logs of {lab.name}", f"saved in {saved}"))
+
+
+def _gap_properties(lab: Lab, stash: pytest.Stash) -> Iterator[tuple[str, str]]:
+    """Yield a report's properties for the gaps that scripts have met since the last report."""
+    readers = stash.setdefault(GAP_READERS, {})
+    reader = readers.setdefault(lab.logs, JournalReader(lab.logs, "gaps"))
+    gaps = [Gap.from_json(entry) for entry in reader.read()]
+    for gap in gaps:
+        yield GAP, str(gap)
+    for text in _ignored_settings(lab, stash.setdefault(SEEN_LINES, set())):
+        yield IGNORED, text
+        if all(gap.message != text for gap in gaps):  # the user's own pwsh has no journal
+            yield GAP, f"ignored: {text}"
+
+
+def _ignored_settings(lab: Lab, seen: set[str]) -> Iterator[str]:
+    """Yield the new events about ignored settings. The log has them even if the API is down."""
+    for log in lab.logs.glob("*.log"):
+        with contextlib.suppress(OSError, ValueError):
+            text = log.read_text(errors="replace")
+            for match in IGNORED_EVENT.finditer(text) if " id=9160 " in text else ():
+                if match[0] not in seen:
+                    seen.add(match[0])
+                    yield json.loads(match[1])
