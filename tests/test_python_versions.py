@@ -48,7 +48,7 @@ def test_ci_runs_on_the_oldest_the_newest_and_the_image_version():
     ]
 
     assert runs == [
-        f"test on {OLDEST_PYTHON}",
+        f"test-sample on {OLDEST_PYTHON}",
         f"test on {NEWEST_PYTHON}",
         f"test-extended on {IMAGE_PYTHON}",
     ]

@@ -40,3 +40,16 @@ def test_pattern_of_a_renamed_test_is_reported():
     file = "tests/test_seeds.py"
 
     assert len(tiers.unused_patterns([item(file)])) == len(tiers.variants()[file])
+
+
+def test_sample_has_every_live_test_and_a_share_of_each_files_others():
+    def tests_of(file, live=None):
+        return [
+            SimpleNamespace(nodeid=f"{file}::{number}", get_closest_marker=lambda _name: live)
+            for number in range(4)
+        ]
+
+    pure = [*tests_of("tests/test_a.py"), *tests_of("tests/test_b.py")]
+    real = [*tests_of("tests/io/test_c.py"), *tests_of("tests/test_d.py", pytest.mark.live)]
+
+    assert tiers.sample([*pure, *real], 3) == [pure[0], pure[3], pure[4], pure[7], *real]

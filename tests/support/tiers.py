@@ -2,6 +2,7 @@
 
 import enum
 import functools
+import itertools
 from fnmatch import fnmatchcase
 from pathlib import Path
 
@@ -87,6 +88,24 @@ def unused_patterns(items):
 
 def file_of(item):
     return item.nodeid.partition("::")[0]
+
+
+def uses_real_io(item):
+    return "io" in Path(file_of(item)).parts or item.get_closest_marker("live") is not None
+
+
+def sample(items, step):
+    """Return the tests with real processes or I/O, and every `step`-th of each file's others.
+
+    Those are where versions of Python differ most. The choice is the same in every run.
+    """
+    counters = {}
+    return [
+        item
+        for item in items
+        if uses_real_io(item)
+        or next(counters.setdefault(file_of(item), itertools.count())) % step == 0
+    ]
 
 
 def tier_of_file(file):
