@@ -38,6 +38,8 @@ _DECOMPRESSORS: dict[bytes, Callable[..., Any]] = {
     b"BZh": bz2.open,
     b"\xfd7zXZ\0": lzma.open,
     b"\x28\xb5\x2f\xfd": zstandard.open,
+    # zstd may begin with a skippable frame, which has one of 16 magic numbers (RFC 8878).
+    **{bytes([first, 0x2A, 0x4D, 0x18]): zstandard.open for first in range(0x50, 0x60)},
 }
 _NAME_ANNOTATIONS = ("io.containerd.image.name", "org.opencontainers.image.ref.name")
 
@@ -48,8 +50,13 @@ class _DockerManifest(BaseModel):
     layers: list[str] | None = Field(alias="Layers")
 
 
+class _Platform(BaseModel):
+    variant: str | None = None
+
+
 class _Descriptor(BaseModel):
     digest: str
+    platform: _Platform | None = None
     annotations: dict[str, str] | None = None
 
     @property
@@ -77,6 +84,16 @@ class SavedImage:
     digest: str
     config: ImageConfig
     layers: list[str]
+    variant: str
+    """The level of the instruction set that it needs: for amd64, from v1 to v4."""
+
+
+def _for_oldest_processor(images: list[SavedImage]) -> list[SavedImage]:
+    """Of one image's builds for several levels, return the one that most processors can run."""
+    if len({image.name for image in images}) > 1:
+        return images
+    lowest = min(image.variant for image in images)
+    return [image for image in images if image.variant == lowest]
 
 
 def decompressed(file: IO[bytes]) -> IO[bytes]:
@@ -129,6 +146,7 @@ class Archive:
                 f"it is for {platform!r}, but guests are {PLATFORM}: pull or build it with "
                 f"--platform {PLATFORM}, and save it again"
             )
+        suitable = _for_oldest_processor(suitable)
         if len(suitable) > 1:
             names = ", ".join(image.name for image in suitable)
             raise BadImage(f"it has several images ({names}): save only one of them")
@@ -146,23 +164,29 @@ class Archive:
                 name = manifest.tags[0] if manifest.tags else ""
                 yield self._image(name, manifest.config, manifest.layers or [])
 
-    def _oci_images(self, path: str, name: str, seen: set[str]) -> Iterator[SavedImage]:
+    def _oci_images(
+        self, path: str, name: str, seen: set[str], variant: str | None = None
+    ) -> Iterator[SavedImage]:
         """An index lists all platforms, but only those that were pulled are in the archive."""
         if path not in self._members or path in seen:
             return
         seen.add(path)
         document = _OciDocument.model_validate_json(self._read(path))
         for descriptor in document.manifests or ():
-            yield from self._oci_images(descriptor.path, name or descriptor.name, seen)
+            listed = None if descriptor.platform is None else descriptor.platform.variant
+            yield from self._oci_images(descriptor.path, name or descriptor.name, seen, listed)
         if document.config is not None and document.config.path in self._members:
             layers = [layer.path for layer in document.layers or ()]
-            yield self._image(name, document.config.path, layers)
+            yield self._image(name, document.config.path, layers, variant)
 
-    def _image(self, name: str, config_path: str, layers: list[str]) -> SavedImage:
+    def _image(
+        self, name: str, config_path: str, layers: list[str], variant: str | None = None
+    ) -> SavedImage:
         text = self._read(config_path)
         digest = hashlib.sha256(text).hexdigest()
         shown = name[:255] if name and name.isprintable() else digest[:12]
-        return SavedImage(shown, digest, ImageConfig.model_validate_json(text), layers)
+        config = ImageConfig.model_validate_json(text)
+        return SavedImage(shown, digest, config, layers, variant or config.variant or "v1")
 
     def _read(self, path: str) -> bytes:
         with self.open(path) as file:

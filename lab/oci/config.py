@@ -40,6 +40,7 @@ class Layers(BaseModel):
 class ImageConfig(BaseModel):
     architecture: str = "unknown"
     os: str = "unknown"
+    variant: str | None = None
     config: Execution | None = None
     rootfs: Layers = Layers()
 

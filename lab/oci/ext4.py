@@ -39,7 +39,7 @@ def find_tool(name: str) -> str | None:
 
 
 def write_file_system(layers: UnpackedLayers, scratch: Path, disk: Path) -> None:
-    """Raises `BadImage` or OSError."""
+    """Take the files' data out of `layers`. Raises `BadImage` or OSError."""
     root = scratch / "root"
     data_bytes, entries = _lay_out(layers, root)
     inodes = entries + (data_bytes + FREE_BYTES) // _BYTES_PER_INODE
@@ -68,6 +68,7 @@ def _lay_out(layers: UnpackedLayers, root: Path) -> tuple[int, int]:
     root.mkdir()
     data_bytes = 0
     entries = 0
+    first_paths: dict[int, str] = {}
     for name, entry in layers.tree.walk():
         path = f"{root}/{name}"  # a Path would intern every name
         size = _BLOCK_BYTES
@@ -78,11 +79,15 @@ def _lay_out(layers: UnpackedLayers, root: Path) -> tuple[int, int]:
             os.symlink(entry.content, path)  # noqa: PTH211
         elif entry.content is None:
             os.mkfifo(path)
+        elif entry.content in first_paths:
+            os.link(first_paths[entry.content], path)
+            size = 0
         else:
+            # Moved, because mke2fs searches a list of all files that have several links.
             data = layers.data_path(entry.content)
-            status = data.stat()
-            size = status.st_size if status.st_nlink == 1 else 0
-            os.link(data, path)
+            size = data.stat().st_size
+            data.rename(path)
+            first_paths[entry.content] = path
         data_bytes += size + -size % _BLOCK_BYTES
         entries += 1
     for name, entry in layers.tree.walk():  # afterwards, as a new entry changes its folder's time
@@ -150,6 +155,11 @@ def _run(tool: str, arguments: list[str], scratch: Path) -> Path:
             check=False,
         )
     errors = done.stderr.decode(errors="replace").splitlines()
+    if done.returncode and b"Ext2 file too big" in done.stderr:
+        raise BadImage(
+            f"{tool} cannot write one of its files, as in e2fsprogs 1.47.3 from 2 GiB on: "
+            "install another version of e2fsprogs, or split the file"
+        )
     # debugfs prints its version there, and exits with 0 even if a command has failed.
     if done.returncode or (tool == "debugfs" and len(errors) > 1):
         raise BadImage(

@@ -22,16 +22,23 @@ _TIME_MAX_S = 2**31 - 1
 
 
 class _HashingReader(io.RawIOBase):
+    """Reads a layer, and then the zeros with which a tar file ends.
+
+    Some tools leave those out, or write no byte at all for an empty layer, and Docker accepts that.
+    They are not hashed, so the checksum still reveals a layer that is truncated.
+    """
+
     def __init__(self, source: IO[bytes], on_read: Callable[[], None]) -> None:
         self._source = source
         self._on_read = on_read
+        self._padding = io.BytesIO(bytes(3 * tarfile.BLOCKSIZE))
         self.hash = hashlib.sha256()
 
     def read(self, size: int = -1) -> bytes:
         data = self._source.read(size)
         self.hash.update(data)
         self._on_read()
-        return data
+        return data or self._padding.read(size)
 
 
 class UnpackedLayers:

@@ -41,7 +41,7 @@ def digest(data):
 
 
 def save_image(path, layers, *, oci=False, architecture="amd64", **execution):
-    """Write an image whose layers are lists of entries. `execution` has keys such as `Cmd`."""
+    """Write an image whose layers are entries or bytes. `execution` has keys such as `Cmd`."""
     files = []
 
     def blob(data):
@@ -50,7 +50,7 @@ def save_image(path, layers, *, oci=False, architecture="amd64", **execution):
         files.append(entry(name, data))
         return {"digest": digest(data)} if oci else name
 
-    tars = [tar_of(layer) for layer in layers]
+    tars = [layer if isinstance(layer, bytes) else tar_of(layer) for layer in layers]
     platform = {"os": "linux", "architecture": architecture}
     config = blob({**platform, "config": execution, "rootfs": {"diff_ids": [*map(digest, tars)]}})
     if oci:

@@ -1,17 +1,28 @@
 """A saved image becomes a file system, which e2fsprogs reads back."""
 
 import gzip
+import io
+import json
 import re
 import subprocess
+import tarfile
 
 import pytest
 import zstandard
 
-from lab.oci import layers
+from lab.oci import ext4, layers
 from lab.oci.convert import VARIABLE, convert
 from lab.oci.ext4 import find_tool
 from lab.oci.tree import BadImage
-from tests.support.container_images import entry, folder, hard_link, save_image, symlink, tar_of
+from tests.support.container_images import (
+    digest,
+    entry,
+    folder,
+    hard_link,
+    save_image,
+    symlink,
+    tar_of,
+)
 from tests.support.needs import needs_program
 
 pytestmark = needs_program("debugfs", "e2fsprogs")
@@ -70,7 +81,11 @@ def test_no_name_reaches_the_host(tmp_path):
     assert '/77/0/a"\nrm link' in debugfs(converted, "ls -p")
 
 
-@pytest.mark.parametrize("compress", [gzip.compress, zstandard.compress])
+def with_skippable_frame(data):
+    return b"\x5e\x2a\x4d\x18\x04\0\0\0note" + zstandard.compress(data)
+
+
+@pytest.mark.parametrize("compress", [gzip.compress, zstandard.compress, with_skippable_frame])
 def test_image_is_converted_once_whatever_its_file(tmp_path, compress):
     first = convert(str(save_image(tmp_path / "a.tar", [[entry("x")]])))
     other = save_image(tmp_path / "b", [[entry("x")]], oci=True)
@@ -112,3 +127,82 @@ def test_image_beyond_the_limit_is_refused(tmp_path, monkeypatch):
     monkeypatch.setattr(layers, "ENTRIES_MAX", 1)
     with pytest.raises(BadImage, match="more than 1 files"):
         convert(str(save_image(tmp_path / "app.tar", [[entry("a"), entry("b")]])))
+
+
+@pytest.mark.parametrize("oci", [False, True])
+@pytest.mark.parametrize("size", [512 + len(b"payload"), 1024], ids=["unpadded", "no end"])
+def test_empty_layer_and_layer_without_its_final_zeros_are_read(tmp_path, oci, size):
+    short = tar_of([entry("x", b"payload")])[:size]
+
+    converted = convert(str(save_image(tmp_path / "app.tar", [short, b""], oci=oci)))
+
+    assert debugfs(converted, "cat x") == "payload"
+
+
+def test_layer_that_lost_the_end_of_a_file_is_refused(tmp_path):
+    whole = tar_of([entry("x", b"payload")])
+
+    with pytest.raises(tarfile.ReadError, match="checksum"):
+        layers.UnpackedLayers(tmp_path).apply(io.BytesIO(whole[:515]), digest(whole), int)
+
+
+def save_builds(path, builds, *, is_in_config):
+    """Write an OCI layout. Each build has a name and a variant, and a file with that variant."""
+    files = []
+
+    def blob(data):
+        data = data if isinstance(data, bytes) else json.dumps(data).encode()
+        files.append(entry(f"blobs/{digest(data).replace(':', '/')}", data))
+        return {"digest": digest(data)}
+
+    manifests = []
+    for name, variant in builds:
+        layer = tar_of([entry("built-for", f"{name} {variant}".encode())])
+        config = {"os": "linux", "architecture": "amd64", "rootfs": {"diff_ids": [digest(layer)]}}
+        listed = {"annotations": {"io.containerd.image.name": name}, "platform": {}}
+        (config if is_in_config else listed["platform"])["variant"] = variant
+        manifests.append(blob({"config": blob(config), "layers": [blob(layer)]}) | listed)
+    files.append(entry("index.json", json.dumps({"manifests": manifests}).encode()))
+    path.write_bytes(tar_of(files))
+    return str(path)
+
+
+@pytest.mark.parametrize("is_in_config", [False, True])
+@pytest.mark.parametrize("lowest", [None, "v2"])
+def test_build_for_the_oldest_processor_is_chosen(tmp_path, lowest, is_in_config):
+    builds = [("app:1", "v3"), ("app:1", lowest), ("app:1", "v4")]
+
+    converted = convert(save_builds(tmp_path / "app.tar", builds, is_in_config=is_in_config))
+
+    assert debugfs(converted, "cat built-for") == f"app:1 {lowest}"
+
+
+def test_two_images_are_refused_although_their_variants_differ(tmp_path):
+    path = save_builds(tmp_path / "app.tar", [("app:1", None), ("db:1", "v2")], is_in_config=True)
+
+    with pytest.raises(BadImage, match=re.escape("several images (app:1, db:1)")):
+        convert(path)
+
+
+def test_only_hard_links_give_mke2fs_files_with_several_links(tmp_path):
+    """It searches a list of those for each one, which takes quadratic time."""
+    layer = tar_of([entry("single"), entry("first"), hard_link("second", "first")])
+    (tmp_path / "data").mkdir()
+    unpacked = layers.UnpackedLayers(tmp_path / "data")
+    unpacked.apply(io.BytesIO(layer), digest(layer), int)
+
+    ext4.write_file_system(unpacked, tmp_path, tmp_path / "disk.raw")
+
+    links = {path.name: path.stat().st_nlink for path in (tmp_path / "root").iterdir()}
+    assert links == {"single": 1, "first": 2, "second": 2}
+
+
+def test_file_that_mke2fs_cannot_write_is_not_blamed_on_free_space(tmp_path, monkeypatch):
+    failing = tmp_path / "bin/mke2fs"
+    failing.parent.mkdir()
+    failing.write_text("#!/bin/sh\necho 'mke2fs: Ext2 file too big while populating' >&2; exit 1")
+    failing.chmod(0o755)
+    monkeypatch.setenv("PATH", str(failing.parent))
+
+    with pytest.raises(BadImage, match="another version of e2fsprogs"):
+        convert(str(save_image(tmp_path / "app.tar", [[entry("x")]])))
