@@ -10,7 +10,7 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any, Literal, Self, TypedDict
 
 from hvlab._paths import child_environment
-from hvlab.errors import Inconclusive, LabError, Refused, is_expected
+from hvlab.errors import Inconclusive, LabError, Refused, Unreachable, is_expected
 from hvlab.io.command import ERRORS, HVLAB, in_thread
 from hvlab.io.processes import PipedChild, kill_group
 
@@ -137,7 +137,9 @@ class ArmedFault(Fault):
         self._text_by_state: dict[str, str] = {}
         self._error_code, self._last_message = "", "hvlab fault arm ended without a reply"
         # `cat` ends with its input, so the fault also ends if this process is killed.
-        holding = ["--json", "--no-wait", "--while", "cat"]
+        holding = ["--json", "--while", "cat"]
+        if tuple(_hvlab) == HVLAB:  # a container may have a release without this option
+            holding.append("--no-wait")  # the lab may be removed next; `heal` does the waiting
         self._process = PipedChild(
             [*_hvlab, "fault", "arm", *options, *holding, "--", kind, target],
             env or child_environment(),
@@ -162,7 +164,8 @@ class ArmedFault(Fault):
         await self._heal(self.id)
         self._require("healed")
         if self._heal_listed is not None:
-            await self._heal_listed(self.id)  # which has only to wait for the cluster
+            with contextlib.suppress(Refused, Unreachable):  # the test has stopped its lab
+                await self._heal_listed(self.id)  # which has only to wait for the cluster
 
     async def _reach(self, state: str, within_s: float) -> None:
         deadline = asyncio.get_running_loop().time() + within_s

@@ -37,6 +37,7 @@ from tests.compatibility.pins import (
     SINCE_0_2,
     SINCE_0_3,
     SINCE_0_5,
+    SINCE_0_7,
     assert_kept,
     key_paths,
     leaves,
@@ -137,7 +138,8 @@ def test_record_is_judged(release, tmp_path):
     verdicts = {invariant["id"]: invariant["verdict"] for invariant in report["invariants"]}
     assert report["verdict"] == "kept"
     assert [verdicts[name] for name in ("I1", "I2", "I3")] == ["kept"] * 3
-    assert verdicts["I4"] == "not judged"  # these releases did not read the last writes back
+    # Earlier releases did not read the last writes back.
+    assert verdicts["I4"] == ("kept" if release in SINCE_0_7 else "not judged")
 
 
 @needs_linux_guest
