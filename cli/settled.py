@@ -70,11 +70,14 @@ class Observed:
     vms: Sequence["Vm"]
 
 
-def find_missing(seen: Observed, started: Collection[str] | None = None) -> list[Missing]:
+def find_missing(
+    seen: Observed, started: Collection[str] | None = None, *, witness_may_fail: bool = False
+) -> list[Missing]:
     """Return what keeps the cluster from being settled.
 
     `started` names the nodes that a command has started, if others may have faults. Only those
     nodes and their VMs are then expected, and a witness or volume that has failed is only reported.
+    `witness_may_fail` says so of the witness alone.
     """
     if not seen.quorum["has_quorum"]:
         return [Missing(Part.QUORUM, f"quorum ({seen.quorum['outlook'].rstrip('.')})")]
@@ -91,7 +94,7 @@ def find_missing(seen: Observed, started: Collection[str] | None = None) -> list
         members = [replace(member, is_blocked=True) for member in members]
     return [
         *members,
-        *_missing_votes(seen.quorum, may_have_faults),
+        *_missing_votes(seen.quorum, may_have_faults or witness_may_fail),
         *_missing_volumes(seen.volumes, names, may_have_faults),
         *_missing_vms(vms, seen.nodes),
     ]
@@ -115,9 +118,9 @@ def _missing_members(nodes: Iterable["Node"]) -> Iterator[Missing]:
             yield Missing(Part.MEMBER, f"{name} to get a lease from the other nodes' heartbeats")
 
 
-def _missing_votes(quorum: Data, may_have_faults: bool) -> Iterator[Missing]:
+def _missing_votes(quorum: Data, witness_may_fail: bool) -> Iterator[Missing]:
     witness = quorum["witness"]
-    is_blocked = may_have_faults and witness is not None and witness["state"] == "Unreachable"
+    is_blocked = witness_may_fail and witness is not None and witness["state"] == "Unreachable"
     if quorum["pending"]:
         yield Missing(Part.WITNESS, "a change of the votes to complete", is_blocked)
     if witness is not None and witness["votes"] and not witness["counted"]:
@@ -172,7 +175,9 @@ def describe(missing: Sequence[Missing]) -> str:
     return "; ".join(texts)
 
 
-async def read_missing(api: Api, started: Collection[str] | None = None) -> list[Missing]:
+async def read_missing(
+    api: Api, started: Collection[str] | None = None, *, witness_may_fail: bool = False
+) -> list[Missing]:
     """Ask one cluster what it lacks. A coordinator that does not answer is among that."""
     try:
         status = await get_summary(api)
@@ -188,7 +193,7 @@ async def read_missing(api: Api, started: Collection[str] | None = None) -> list
         )
     except (NoApi, RequestRefused) as error:
         return [unanswered(error)]
-    return find_missing(seen, started)
+    return find_missing(seen, started, witness_may_fail=witness_may_fail)
 
 
 def unanswered(error: NoApi | RequestRefused) -> Missing:
@@ -223,7 +228,7 @@ async def wait_until_settled(
     done: str,
     *,
     timeout_s: float = WAIT_TIMEOUT_S,
-    blocked_wait_s: float = BLOCKED_WAIT_S,
+    blocked_vm_wait_s: float = BLOCKED_WAIT_S,
 ) -> Sequence[Missing]:
     """Poll `read` until nothing is missing but what is blocked, and return that.
 
@@ -237,8 +242,8 @@ async def wait_until_settled(
         is_late = now >= began_at + timeout_s
         if all(each.is_blocked for each in missing):
             only_blocked_since = now if only_blocked_since is None else only_blocked_since
-            is_given_up = all(each.has_failed for each in missing)
-            if is_late or is_given_up or now >= only_blocked_since + blocked_wait_s:
+            wait_s = max(_blocked_wait_s(each, blocked_vm_wait_s) for each in missing)
+            if is_late or now >= only_blocked_since + wait_s:
                 break
         elif is_late:
             raise Inconclusive(
@@ -249,6 +254,12 @@ async def wait_until_settled(
             only_blocked_since = None
         await clock.sleep()
     return missing
+
+
+def _blocked_wait_s(blocked: Missing, vm_wait_s: float) -> float:
+    if blocked.has_failed:
+        return 0.0
+    return vm_wait_s if blocked.part is Part.VM else BLOCKED_WAIT_S
 
 
 def blocked_warning(blocked: Sequence[Missing]) -> str:

@@ -43,7 +43,7 @@ from lab.topology.checks import check_machine
 from lab.topology.topology import VM_FILE_KEYS, Topology, dump_topology, parse_topology
 from protocol.vm_settings.drives import is_windows_path
 
-BLOCKED_WAIT_S = 45.0
+BLOCKED_VM_WAIT_S = 45.0
 """After a cold start, VMs wait for their preferred owners, their start delays and each other."""
 
 DISCARD = "delete its VMs and disks with hvlab up --fresh"
@@ -138,7 +138,7 @@ async def resume(
         if is_unfinished or applied is not None:  # nodes may have joined
             in_use.mark_existing(folder, in_use.parts_of_lab(folder, topology))
         if applied is not None:
-            await _wait_for_recovery(record, blocked_wait_s=0.0)
+            await _wait_for_recovery(record, blocked_vm_wait_s=0.0)
         elif unsettled is not None:
             raise unsettled
         return record
@@ -315,7 +315,9 @@ async def _finish_provisioning(topology: Topology, record: LabRecord, note: Note
 
 
 async def _wait_for_recovery(
-    record: LabRecord, note: Note = lambda _message: None, blocked_wait_s: float = BLOCKED_WAIT_S
+    record: LabRecord,
+    note: Note = lambda _message: None,
+    blocked_vm_wait_s: float = BLOCKED_VM_WAIT_S,
 ) -> None:
     """Wait until the cluster has settled, unless the lab has kept running with a fault.
 
@@ -336,5 +338,6 @@ async def _wait_for_recovery(
         lambda message: note(f"{record.name}: {message}"),
         nodes=[node.name for node in record.nodes],
         is_expected=can_settle,
-        blocked_wait_s=blocked_wait_s,
+        blocked_vm_wait_s=blocked_vm_wait_s,
+        witness_wait_s=0.0,
     )

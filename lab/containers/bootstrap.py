@@ -107,7 +107,8 @@ async def _after_first_start(provisioner: Provisioner, applied: Applied) -> Appl
 async def _apply_changes(provisioner: Provisioner, applied: Applied, folder: Path) -> None:
     async for _ in Poll(RECOVERY_TIMEOUT_S, START_POLL_INTERVAL_S):
         with contextlib.suppress(CliError):
-            if all(each.has_failed for each in await read_lab_missing(provisioner.api)):
+            missing = await read_lab_missing(provisioner.api)
+            if all(each.has_failed for each in missing):
                 break
     project = compose_project(os.environ) or "hvlab"
     # `restart` would return before the changes are applied.

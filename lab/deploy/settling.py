@@ -1,6 +1,7 @@
 """Waits until all clusters of a lab have settled. `cli/settled.py` defines what that means."""
 
 import asyncio
+import math
 from collections.abc import Callable, Collection, Sequence
 
 from cli.cluster_status import get_summary
@@ -30,8 +31,11 @@ class BackoffClock:
     def now(self) -> float:
         return asyncio.get_running_loop().time()
 
+    def waited_s(self) -> float:
+        return self.now() - self._began_at
+
     async def sleep(self) -> None:
-        await asyncio.sleep(backoff_s(self.now() - self._began_at))
+        await asyncio.sleep(backoff_s(self.waited_s()))
 
 
 def api_of(record: LabRecord) -> Client:
@@ -40,7 +44,9 @@ def api_of(record: LabRecord) -> Client:
     return Client(urls or record.api, timeout_s=0)
 
 
-async def read_lab_missing(api: Client, nodes: Collection[str] = ()) -> list[Missing]:
+async def read_lab_missing(
+    api: Client, nodes: Collection[str] = (), *, witness_may_fail: bool = False
+) -> list[Missing]:
     """Return what the lab's clusters lack. Those of `nodes` that are in none must be connected."""
     try:
         clusters = await api.get("/clusters")
@@ -48,10 +54,9 @@ async def read_lab_missing(api: Client, nodes: Collection[str] = ()) -> list[Mis
         missing = await _missing_free_nodes(api, set(nodes) - members)
     except (NoApi, RequestRefused) as error:
         return [unanswered(error)]
-    if len(clusters) <= 1 and not members:
-        return missing + await read_missing(api)
-    for cluster in clusters:
-        missing += await read_missing(api.for_cluster(cluster["name"]))
+    # Without a cluster, there must still be a leader that could form one.
+    for each in [api.for_cluster(cluster["name"]) for cluster in clusters] or [api]:
+        missing += await read_missing(each, witness_may_fail=witness_may_fail)
     return missing
 
 
@@ -74,16 +79,22 @@ async def until_settled(
     *,
     nodes: Collection[str] = (),
     is_expected: Callable[[], bool] = lambda: True,
-    blocked_wait_s: float = BLOCKED_WAIT_S,
+    blocked_vm_wait_s: float = BLOCKED_WAIT_S,
+    witness_wait_s: float = math.inf,
 ) -> None:
     """Wait until a lab without faults has settled, or `is_expected` says that it need not.
 
-    Raises Inconclusive, whose message begins with `done`. What is blocked goes to `note`.
+    Raises Inconclusive, whose message begins with `done`. What is blocked goes to `note`. So does a
+    witness that is unreachable after `witness_wait_s`: in a lab that has been in use, that can be
+    lasting and no fault of the list, as after the lab's folder was moved.
     """
+    clock = BackoffClock()
 
     async def read() -> Sequence[Missing]:
-        return await read_lab_missing(api, nodes) if is_expected() else ()
+        if not is_expected():
+            return ()
+        witness_may_fail = clock.waited_s() >= witness_wait_s
+        return await read_lab_missing(api, nodes, witness_may_fail=witness_may_fail)
 
-    clock = BackoffClock()
-    if blocked := await wait_until_settled(read, clock, done, blocked_wait_s=blocked_wait_s):
+    if blocked := await wait_until_settled(read, clock, done, blocked_vm_wait_s=blocked_vm_wait_s):
         note(blocked_warning(blocked))

@@ -5,6 +5,9 @@ from lab.faults.active import ActiveFaults
 from lab.faults.effects import Killed
 from lab.home import LabRecord, find_record
 
+WITNESS_WAIT_S = 30.0
+"""How long the nodes get to find that the witness is reachable again."""
+
 
 def has_fault_in_force(lab: LabRecord) -> bool:
     """Return whether the list has a fault that has taken effect, other than a kill.
@@ -30,4 +33,11 @@ async def until_recovered(lab: LabRecord, done: str, note: Note) -> None:
         return record is not None and not record.exited() and not has_fault_in_force(record)
 
     nodes = [node.name for node in lab.nodes]
-    await until_settled(api_of(lab), done, note, nodes=nodes, is_expected=has_no_fault)
+    await until_settled(
+        api_of(lab),
+        done,
+        note,
+        nodes=nodes,
+        is_expected=has_no_fault,
+        witness_wait_s=WITNESS_WAIT_S,
+    )
