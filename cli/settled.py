@@ -71,18 +71,17 @@ class Observed:
 
 
 def find_missing(
-    seen: Observed, started: Collection[str] | None = None, *, witness_may_fail: bool = False
+    seen: Observed, started: Collection[str] | None = None, *, storage_may_fail: bool = False
 ) -> list[Missing]:
     """Return what keeps the cluster from being settled.
 
     `started` names the nodes that a command has started, if others may have faults. Only those
-    nodes and their VMs are then expected, and a witness or volume that has failed is only reported.
-    `witness_may_fail` says so of the witness alone.
+    nodes and their VMs are then expected. Then, and with `storage_may_fail`, a witness or a volume
+    that has failed is blocked.
     """
     if not seen.quorum["has_quorum"]:
         return [Missing(Part.QUORUM, f"quorum ({seen.quorum['outlook'].rstrip('.')})")]
-    # The other side of a forced quorum stays away until an operator lets it join.
-    may_have_faults = started is not None or seen.quorum["forced"]
+    storage_may_fail = storage_may_fail or started is not None or seen.quorum["forced"]
     nodes = [node for node in seen.nodes if not _is_kept_out(node)]
     if started is not None:
         chosen = NameIndex(started)
@@ -90,12 +89,12 @@ def find_missing(
     names = {node["name"] for node in nodes}
     vms = [vm for vm in seen.vms if started is None or vm["node"] in names]
     members = list(_missing_members(nodes))
-    if seen.quorum["forced"]:
+    if seen.quorum["forced"]:  # the other side stays away until an operator lets it join
         members = [replace(member, is_blocked=True) for member in members]
     return [
         *members,
-        *_missing_votes(seen.quorum, may_have_faults or witness_may_fail),
-        *_missing_volumes(seen.volumes, names, may_have_faults),
+        *_missing_votes(seen.quorum, storage_may_fail),
+        *_missing_volumes(seen.volumes, names, storage_may_fail),
         *_missing_vms(vms, seen.nodes),
     ]
 
@@ -118,9 +117,9 @@ def _missing_members(nodes: Iterable["Node"]) -> Iterator[Missing]:
             yield Missing(Part.MEMBER, f"{name} to get a lease from the other nodes' heartbeats")
 
 
-def _missing_votes(quorum: Data, witness_may_fail: bool) -> Iterator[Missing]:
+def _missing_votes(quorum: Data, storage_may_fail: bool) -> Iterator[Missing]:
     witness = quorum["witness"]
-    is_blocked = witness_may_fail and witness is not None and witness["state"] == "Unreachable"
+    is_blocked = storage_may_fail and witness is not None and witness["state"] == "Unreachable"
     if quorum["pending"]:
         yield Missing(Part.WITNESS, "a change of the votes to complete", is_blocked)
     if witness is not None and witness["votes"] and not witness["counted"]:
@@ -129,20 +128,20 @@ def _missing_votes(quorum: Data, witness_may_fail: bool) -> Iterator[Missing]:
 
 
 def _missing_volumes(
-    volumes: Iterable[Data], nodes: Collection[str], may_have_faults: bool
+    volumes: Iterable[Data], nodes: Collection[str], storage_may_fail: bool
 ) -> Iterator[Missing]:
     for volume in volumes:
         name = volume["name"]
         if volume["state"] == "maintenance":
             continue
         if volume["state"] not in USABLE_ACCESS or volume["moving_to"]:
-            is_blocked = may_have_faults and bool(volume["reason"])
+            is_blocked = storage_may_fail and bool(volume["reason"])
             yield Missing(Part.VOLUME, f"{name} to be online{reason_suffix(volume)}", is_blocked)
             continue
         for entry in volume["nodes"]:
             if entry["node"] in nodes and entry["access"] not in USABLE_ACCESS:
                 text = f"{entry['node']} to reach {name}{reason_suffix(entry)}"
-                yield Missing(Part.VOLUME, text, may_have_faults and bool(entry["reason"]))
+                yield Missing(Part.VOLUME, text, storage_may_fail and bool(entry["reason"]))
 
 
 def _missing_vms(vms: Iterable["Vm"], nodes: Iterable["Node"]) -> Iterator[Missing]:
@@ -176,7 +175,7 @@ def describe(missing: Sequence[Missing]) -> str:
 
 
 async def read_missing(
-    api: Api, started: Collection[str] | None = None, *, witness_may_fail: bool = False
+    api: Api, started: Collection[str] | None = None, *, storage_may_fail: bool = False
 ) -> list[Missing]:
     """Ask one cluster what it lacks. A coordinator that does not answer is among that."""
     try:
@@ -193,7 +192,7 @@ async def read_missing(
         )
     except (NoApi, RequestRefused) as error:
         return [unanswered(error)]
-    return find_missing(seen, started, witness_may_fail=witness_may_fail)
+    return find_missing(seen, started, storage_may_fail=storage_may_fail)
 
 
 def unanswered(error: NoApi | RequestRefused) -> Missing:

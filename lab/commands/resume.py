@@ -43,6 +43,7 @@ from lab.topology.checks import check_machine
 from lab.topology.topology import VM_FILE_KEYS, Topology, dump_topology, parse_topology
 from protocol.vm_settings.drives import is_windows_path
 
+STORAGE_WAIT_S = 10.0
 BLOCKED_VM_WAIT_S = 45.0
 """After a cold start, VMs wait for their preferred owners, their start delays and each other."""
 
@@ -339,5 +340,5 @@ async def _wait_for_recovery(
         nodes=[node.name for node in record.nodes],
         is_expected=can_settle,
         blocked_vm_wait_s=blocked_vm_wait_s,
-        witness_wait_s=0.0,
+        storage_wait_s=STORAGE_WAIT_S,
     )

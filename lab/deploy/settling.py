@@ -45,7 +45,7 @@ def api_of(record: LabRecord) -> Client:
 
 
 async def read_lab_missing(
-    api: Client, nodes: Collection[str] = (), *, witness_may_fail: bool = False
+    api: Client, nodes: Collection[str] = (), *, storage_may_fail: bool = False
 ) -> list[Missing]:
     """Return what the lab's clusters lack. Those of `nodes` that are in none must be connected."""
     try:
@@ -56,7 +56,7 @@ async def read_lab_missing(
         return [unanswered(error)]
     # Without a cluster, there must still be a leader that could form one.
     for each in [api.for_cluster(cluster["name"]) for cluster in clusters] or [api]:
-        missing += await read_missing(each, witness_may_fail=witness_may_fail)
+        missing += await read_missing(each, storage_may_fail=storage_may_fail)
     return missing
 
 
@@ -80,21 +80,21 @@ async def until_settled(
     nodes: Collection[str] = (),
     is_expected: Callable[[], bool] = lambda: True,
     blocked_vm_wait_s: float = BLOCKED_WAIT_S,
-    witness_wait_s: float = math.inf,
+    storage_wait_s: float = math.inf,
 ) -> None:
     """Wait until a lab without faults has settled, or `is_expected` says that it need not.
 
     Raises Inconclusive, whose message begins with `done`. What is blocked goes to `note`. So does a
-    witness that is unreachable after `witness_wait_s`: in a lab that has been in use, that can be
-    lasting and no fault of the list, as after the lab's folder was moved.
+    witness or volume that has still failed after `storage_wait_s`. In a lab that has been in use,
+    that can be lasting and no fault of the list, as after its folder was moved or a LUN was lost.
     """
     clock = BackoffClock()
 
     async def read() -> Sequence[Missing]:
         if not is_expected():
             return ()
-        witness_may_fail = clock.waited_s() >= witness_wait_s
-        return await read_lab_missing(api, nodes, witness_may_fail=witness_may_fail)
+        storage_may_fail = clock.waited_s() >= storage_wait_s
+        return await read_lab_missing(api, nodes, storage_may_fail=storage_may_fail)
 
     if blocked := await wait_until_settled(read, clock, done, blocked_vm_wait_s=blocked_vm_wait_s):
         note(blocked_warning(blocked))

@@ -5,8 +5,8 @@ from lab.faults.active import ActiveFaults
 from lab.faults.effects import Killed
 from lab.home import LabRecord, find_record
 
-WITNESS_WAIT_S = 30.0
-"""How long the nodes get to find that the witness is reachable again."""
+STORAGE_WAIT_S = 30.0
+"""How long the nodes get to find that the witness and the volumes are reachable again."""
 
 
 def has_fault_in_force(lab: LabRecord) -> bool:
@@ -39,5 +39,5 @@ async def until_recovered(lab: LabRecord, done: str, note: Note) -> None:
         note,
         nodes=nodes,
         is_expected=has_no_fault,
-        witness_wait_s=WITNESS_WAIT_S,
+        storage_wait_s=STORAGE_WAIT_S,
     )

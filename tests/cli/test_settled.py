@@ -209,7 +209,7 @@ async def test_failed_vm_is_reported_at_once():
 
 async def test_lost_witness_of_a_resumed_lab_does_not_get_the_time_of_a_blocked_vm():
     seen = with_witness(counted=False, state="Unreachable")
-    script = Script(find_missing(seen, witness_may_fail=True))
+    script = Script(find_missing(seen, storage_may_fail=True))
 
     (blocked,) = await wait_until_settled(script.read, script, "resumed", blocked_vm_wait_s=45)
 

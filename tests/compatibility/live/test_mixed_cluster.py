@@ -15,7 +15,7 @@ from lab.deploy.leaders import wait_for_leader
 from lab.deploy.worker_probe import running_on
 from lab.home import Home
 from lab.topology.topology import parse_topology
-from tests.compatibility.pins import assert_kept, leaves
+from tests.compatibility.pins import SINCE_0_7, assert_kept, leaves
 from tests.live.cluster import THRESHOLD, wait_copying
 from tests.live.model.luns import DISK_BYTES, files_of_lun, ledger_in
 from tests.support.needs import needs_program
@@ -158,7 +158,7 @@ async def check_led_by(cluster, leader):
     assert_kept(before, await stored_facts(cluster))
 
 
-async def test_guests_migrate_and_fail_over_whichever_release_leads(peer_source, tmp_path):
+async def test_guests_migrate_and_fail_over_whichever_release_leads(peer, peer_source, tmp_path):
     programs = mixed_programs(peer_source)
     async with running_cluster(parse_topology(TOPOLOGY), Home(tmp_path), programs) as cluster:
         assert started_from(cluster.lab, peer_source) == {"node1", "c1"}
@@ -174,8 +174,9 @@ async def test_guests_migrate_and_fail_over_whichever_release_leads(peer_source,
                 "disk_io"
             ] is not None  # c2 has stated its revision
             combined = {"name": "new", "memory": "16MiB", "workload": "service+hotspot"}
-            with pytest.raises(RequestRefused, match="Coordinator c1 is too old"):
-                await cluster.api.post("/vms", {**combined, "node": "node2"})
+            if peer not in SINCE_0_7:  # which brought combined workloads
+                with pytest.raises(RequestRefused, match="Coordinator c1 is too old"):
+                    await cluster.api.post("/vms", {**combined, "node": "node2"})
             await check_led_by(cluster, "c2")
         finally:
             assert protocol_errors(cluster.lab) == []

@@ -193,7 +193,9 @@ def test_writing_guest_is_undisturbed_while_the_lab_follows_its_file(make_cli):
     (cli.home.folder("r") / "san/luns/d2.img").unlink()
     cli.data("fault", "restart", "san", code=1)
     subprocess.run(shlex.split(advice), check=True)
-    cli.data("fault", "restart", "san")
+    code, _, warning = cli.call("fault", "restart", "san")
+    assert code == 0
+    assert "Volume2 to be online" in warning  # its new LUN is blank
 
 
 def test_plain_up_names_a_kept_lab_and_resuming_that_restores_its_offline_witness(make_cli):
