@@ -16,9 +16,13 @@ from hvlab.io.processes import kill_group, start_child
 TIMEOUT_S = 240.0
 
 
-def run_hvlab(*args, env=os.environ, cwd=ROOT, text=""):
-    """As `subprocess.run` of `hvlab ARGS` with captured text, and `text` as its input."""
-    argv = [*HVLAB, *map(str, args)]
+def run_hvlab(*args, **options):
+    return run_module("lab", *args, **options)
+
+
+def run_module(module, *args, env=os.environ, cwd=ROOT, text=""):
+    """As `subprocess.run` of `python -m` with captured text, and `text` as its input."""
+    argv = [sys.executable, "-m", module, *map(str, args)]
     with contextlib.ExitStack() as opened:
         stdin, stdout, stderr = (
             opened.enter_context(tempfile.TemporaryFile("w+")) for _ in range(3)

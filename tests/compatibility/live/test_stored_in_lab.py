@@ -4,8 +4,6 @@ import contextlib
 import json
 import shutil
 import sqlite3
-import subprocess
-import sys
 
 import msgpack
 import pytest
@@ -45,6 +43,7 @@ from tests.compatibility.pins import (
 )
 from tests.live.wires import needs_rights
 from tests.support.compatibility.stored import files_on_volume
+from tests.support.forked_commands import run_module
 from tests.support.needs import needs_linux_guest
 
 RESUMED = 9036
@@ -118,8 +117,8 @@ def test_backup_is_restored(release, tmp_path):
     state = tmp_path / "state"
     state.mkdir()
 
-    args = ["coordinator", "restore", "--state-dir", state, "--from", backup]
-    subprocess.run([sys.executable, "-m", *args], check=True, env=environment(tmp_path))
+    args = ["restore", "--state-dir", state, "--from", backup]
+    run_module("coordinator", *args, env=environment(tmp_path)).check_returncode()
 
     expected = rows_with_revisions(backup)
     for key, (_, value) in expected.items():
@@ -301,22 +300,33 @@ def test_strict_lab_keeps_each_kind_of_disk(release, tmp_path, failure_logs):
         assert files_on_volume(image.read_bytes())[unlisted] == unlisted_bytes
 
 
+@pytest.fixture(scope="module")
+def own_network(tmp_path_factory):
+    """A batch with its folder, in a network namespace. Its labs share one fork server."""
+    folder = tmp_path_factory.mktemp("own-network")
+    with batch(folder, OWN_NETWORK) as cli:
+        yield cli, folder
+
+
 @needs_rights
 @pytest.mark.skipif(shutil.which("etcd") is None, reason="needs the package etcd-server")
 @pytest.mark.parametrize("release", SINCE_0_2)
-def test_etcd_store_keeps_its_vms_history_and_tombstones(release, tmp_path, failure_logs):
-    failure_logs.append(tmp_path)
-    home = unpack_files(tmp_path / "home", "labs/etcd/", "etcd-", release=release)
+def test_etcd_store_keeps_its_vms_history_and_tombstones(release, own_network, failure_logs):
+    cli, folder = own_network  # the members' data has their ports
+    failure_logs.append(folder)
+    cli.run("down --all")
+    shutil.rmtree(folder / "home/labs/etcd", ignore_errors=True)
+    home = unpack_files(folder / "home", "labs/etcd/", "etcd-", release=release)
     before = json.loads((home / "etcd-answers.json").read_text())
 
-    with batch(tmp_path, OWN_NETWORK) as cli:  # the members' data has their ports
-        cli.run("up --name etcd")
-        _check_same_vm(before["vm show kept"], cli.run("vm show kept"))
-        _check_records(cli, before)
-        run_all(cli, f"vm start kept\nvm create gone {SMALL}")
+    cli.run("up --name etcd")
+    _check_same_vm(before["vm show kept"], cli.run("vm show kept"))
+    _check_records(cli, before)
+    run_all(cli, f"vm start kept\nvm create gone {SMALL}")
 
-        assert cli.run("vm show kept")["node"] == "node2"
-        assert cli.run("vm show gone")["epoch"] > 1
+    assert cli.run("vm show kept")["node"] == "node2"
+    assert cli.run("vm show gone")["epoch"] > 1
+    cli.run("down --keep")
 
 
 @pytest.mark.parametrize("release", SINCE_0_2)
