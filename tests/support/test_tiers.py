@@ -43,13 +43,13 @@ def test_pattern_of_a_renamed_test_is_reported():
 
 
 def test_sample_has_every_live_test_and_a_share_of_each_files_others():
-    def tests_of(file, live=None):
+    def items_of(file, live=None):
         return [
             SimpleNamespace(nodeid=f"{file}::{number}", get_closest_marker=lambda _name: live)
             for number in range(4)
         ]
 
-    pure = [*tests_of("tests/test_a.py"), *tests_of("tests/test_b.py")]
-    real = [*tests_of("tests/io/test_c.py"), *tests_of("tests/test_d.py", pytest.mark.live)]
+    pure = [*items_of("tests/test_a.py"), *items_of("tests/test_b.py")]
+    real = [*items_of("tests/io/test_c.py"), *items_of("tests/test_d.py", pytest.mark.live)]
 
     assert tiers.sample([*pure, *real], 3) == [pure[0], pure[3], pure[4], pure[7], *real]

@@ -416,7 +416,8 @@ def test_node_with_wrong_chap_secret_falls_back_to_redirected_io(
     secrets = lab.record.state_dir / "chap.json"
     assert lab.call("fault", "kill", "node2")[0] == EXIT_OK
     secrets.write_text(json.dumps({"name": "hvlab", "secret": "not-the-secret-of-it"}))
-    assert lab.run("fault", "restart", "node2")[0] == EXIT_OK
+    # Earlier tests have damaged a volume, for which the restart would wait.
+    assert lab.run("fault", "restart", "node2", "--no-wait")[0] == EXIT_OK
 
     give_up_at = time.monotonic() + SOON_S
     while True:
