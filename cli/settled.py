@@ -29,6 +29,7 @@ BLOCKED_WAIT_S = 2.0
 
 USABLE_ACCESS = ("direct", "redirected")
 NAMED_MAX = 10
+SEE_STATUS = "see hvlab status and hvlab events"
 NO_LEADER_STATUSES = (HTTPStatus.MISDIRECTED_REQUEST, HTTPStatus.SERVICE_UNAVAILABLE)
 
 
@@ -226,6 +227,7 @@ async def wait_until_settled(
     clock: Clock,
     done: str,
     *,
+    remedy: str = SEE_STATUS,
     timeout_s: float = WAIT_TIMEOUT_S,
     blocked_vm_wait_s: float = BLOCKED_WAIT_S,
 ) -> Sequence[Missing]:
@@ -247,7 +249,7 @@ async def wait_until_settled(
         elif is_late:
             raise Inconclusive(
                 f"{done}, but the cluster has not settled after {timeout_s:g} s. It is waiting for "
-                f"{describe(missing)}: see hvlab status and hvlab events"
+                f"{describe(missing)}: {remedy}"
             )
         else:
             only_blocked_since = None

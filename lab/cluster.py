@@ -14,7 +14,7 @@ from lab.containers.shared_folder import shared_lab
 from lab.deploy.launch import Programs
 from lab.deploy.leaders import leading_api
 from lab.deploy.provisioning import Provisioner
-from lab.deploy.settling import until_settled
+from lab.deploy.settling import until_new_lab_settled
 from lab.deploy.supervisor import start_lab, stop_lab
 from lab.errors import LabError
 from lab.home import Home, LabRecord
@@ -228,7 +228,7 @@ async def running_cluster(
         await (provisioner.provision() if has_vms else provisioner.form())
         if topology.members and not has_vms:
             await provisioner.add_disks()
-        await until_settled(api, f"lab {topology.name!r} was started")
+        await until_new_lab_settled(api, topology.name)
         yield Cluster(record, api)
 
 

@@ -10,7 +10,7 @@ from lab.deploy.fabrics import FABRICS
 from lab.deploy.launch import Programs
 from lab.deploy.leaders import leading_api
 from lab.deploy.provisioning import Note, Provisioner
-from lab.deploy.settling import until_settled
+from lab.deploy.settling import until_new_lab_settled
 from lab.deploy.supervisor import start_lab, stop_lab
 from lab.errors import LabError, UnknownFabric
 from lab.home import PROVISIONING, Home, LabRecord, find_record, locked
@@ -74,7 +74,7 @@ async def bring_up(
             api = Client(await leading_api(record))
             luns = record.san.ready["luns"] if record.sans else {}
             await Provisioner(api, topology, note, record.state_dir, luns).provision()
-            await until_settled(api, f"lab {topology.name!r} was started", note)
+            await until_new_lab_settled(api, topology.name, note)
             in_use.mark_existing(record.state_dir, in_use.parts_of_lab(record.state_dir, topology))
         marker.unlink()
     return record

@@ -9,6 +9,7 @@ from cli.errors import NoApi, RequestRefused
 from cli.io.client import Client
 from cli.settled import (
     BLOCKED_WAIT_S,
+    SEE_STATUS,
     Missing,
     Part,
     blocked_warning,
@@ -72,11 +73,18 @@ async def _missing_free_nodes(api: Client, nodes: set[str]) -> list[Missing]:
     ]
 
 
+async def until_new_lab_settled(api: Client, name: str, note: Note = lambda _message: None) -> None:
+    """As `until_settled`, for a caller that removes the lab if this fails."""
+    remedy = "the lab is removed; check its topology and the load of this machine, and try again"
+    await until_settled(api, f"lab {name!r} was started", note, remedy=remedy)
+
+
 async def until_settled(
     api: Client,
     done: str,
     note: Note = lambda _message: None,
     *,
+    remedy: str = SEE_STATUS,
     nodes: Collection[str] = (),
     is_expected: Callable[[], bool] = lambda: True,
     blocked_vm_wait_s: float = BLOCKED_WAIT_S,
@@ -96,5 +104,8 @@ async def until_settled(
         storage_may_fail = clock.waited_s() >= storage_wait_s
         return await read_lab_missing(api, nodes, storage_may_fail=storage_may_fail)
 
-    if blocked := await wait_until_settled(read, clock, done, blocked_vm_wait_s=blocked_vm_wait_s):
+    blocked = await wait_until_settled(
+        read, clock, done, remedy=remedy, blocked_vm_wait_s=blocked_vm_wait_s
+    )
+    if blocked:
         note(blocked_warning(blocked))

@@ -23,7 +23,7 @@ from lab.deploy.capacity import check_heartbeat_load, find_overload, usable_proc
 from lab.deploy.copying import start_copy
 from lab.deploy.leaders import leading_api
 from lab.deploy.provisioning import Provisioner
-from lab.deploy.settling import until_settled
+from lab.deploy.settling import until_new_lab_settled
 from lab.deploy.supervisor import start_lab, stop_lab
 from lab.errors import LabError
 from lab.faults.condition import apply_faults
@@ -181,7 +181,7 @@ async def start_cluster(
     if template is None:
         luns = record.san.ready["luns"] if record.sans else {}
         await Provisioner(cluster.api, topology, lambda _: None, record.state_dir, luns).provision()
-        await until_settled(cluster.api, "the rehearsal's lab was started")
+        await until_new_lab_settled(cluster.api, topology.name)
     else:
         await template.restore(cluster, topology)
     await apply_faults(record, topology)
