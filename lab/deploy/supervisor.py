@@ -4,6 +4,7 @@ The launcher may exit once the lab is up. Later commands find the processes in l
 on those whose pid and start time still match.
 """
 
+import contextlib
 import dataclasses
 import shutil
 import signal
@@ -34,6 +35,7 @@ from lab.home import (
 )
 from lab.net.fabric.layout import COMPOSE, Fabric
 from lab.net.vmswitch.config import running_switch
+from lab.polling import Poll
 from lab.process.interrupts import uninterrupted
 from lab.process.namespaces import list_namespaces
 from lab.process.procfs import (
@@ -97,6 +99,30 @@ async def stop_lab(
     record: LabRecord, *, timeout_s: float = STOP_TIMEOUT_S, keep: bool = False
 ) -> None:
     """Stop every process of the lab and, unless `keep` is set, remove its directory."""
+    with contextlib.ExitStack() as locks:
+        if not keep:
+            await _exclude_restarts(record, locks)
+        await _stop_lab(record, timeout_s, keep=keep)
+
+
+async def _exclude_restarts(record: LabRecord, locks: contextlib.ExitStack) -> None:
+    """Wait for the restarts that are under way, and refuse others until `locks` is closed.
+
+    A fault that heals while its lab is removed would otherwise leave a program without a lab.
+    """
+    left = [_restart_lock(record, program.name) for program in record.programs]
+    with contextlib.suppress(OSError):  # the folder is gone, or its disk is full
+        async for _ in Poll(STOP_TIMEOUT_S):
+            left = [path for path in left if not locks.enter_context(locked(path, wait=False))]
+            if not left:
+                return
+
+
+def _restart_lock(record: LabRecord, program: str) -> Path:
+    return record.state_dir / f"{program}.lock"
+
+
+async def _stop_lab(record: LabRecord, timeout_s: float, *, keep: bool) -> None:
     record = find_record(record.state_dir) or record
     # Only a killed scenario of an earlier release leaves a record with the fabric `compose`.
     if keep and record.fabric == COMPOSE:
@@ -296,9 +322,11 @@ async def _restart(
     record: LabRecord, old: Program, note: Callable[[Program], LabRecord], within_s: float
 ) -> LabRecord:
     """Restart a program that has exited, after killing any of its remaining descendants."""
-    with locked(record.state_dir / f"{old.name}.lock", wait=False) as acquired:
+    with locked(_restart_lock(record, old.name), wait=False) as acquired:
         if not acquired:
-            raise LabError(f"{old.name} is being restarted by another command: wait for it")
+            raise LabError(
+                f"{old.name} is being restarted or removed by another command: wait for it"
+            )
         if is_running(old.process):
             raise LabError(
                 f"{old.name} is still running as pid {old.pid}: kill it before a restart"

@@ -1,6 +1,7 @@
 """The shared fork server: whom it serves, and what happens when it or its owner dies."""
 
 import asyncio
+import contextlib
 import os
 import signal
 import subprocess
@@ -15,8 +16,10 @@ from hvlab._paths import FORK_SERVER_VARIABLE, child_environment
 from hvlab.io.command import BATCH
 from hvlab.io.fork_server import REQUEST_BYTES_MAX, UNKNOWN_EXIT_CODE, use_fork_server
 from hvlab.io.processes import PipedChild, kill_group
-from lab.deploy.supervisor import kill_node, restart_node
-from lab.home import read_record
+from lab.cluster import ANY_PORT, make_topology
+from lab.deploy.supervisor import kill_node, restart_node, start_lab, stop_lab
+from lab.errors import LabError
+from lab.home import Home, read_record
 from lab.polling import until
 from lab.process.procfs import is_running, stat, with_variable
 from lab.process.spawn import kill
@@ -188,6 +191,24 @@ async def test_lab_outlives_its_fork_server(tmp_path, failure_logs, monkeypatch)
             await cluster.wait_for_node("node2", "Up")
             vm = await cluster.create("vm2", "16MiB", "node2", "wave")
             assert vm["node"] == "node2"
+
+
+async def test_restart_during_the_removal_of_its_lab_leaves_nothing(tmp_path, monkeypatch):
+    """When pytest is killed, its armed faults heal while its labs are removed."""
+    monkeypatch.setenv("OF_THE_LAB", str(tmp_path))
+    lab = await start_lab(make_topology(2), Home(tmp_path), ANY_PORT)
+    await kill_node(lab, "node2")
+
+    removal = asyncio.create_task(stop_lab(lab))
+    await asyncio.sleep(0)  # it has read the record, and waits for the other programs
+    with contextlib.suppress(LabError, OSError):
+        await restart_node(lab, "node2")
+    await removal
+
+    left = with_variable("OF_THE_LAB", lambda value: value == str(tmp_path))
+    await kill(left)
+    assert left == ()
+    assert not lab.state_dir.exists()
 
 
 @needs_other_user
