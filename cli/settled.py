@@ -1,9 +1,10 @@
 """The one definition of a settled cluster, and the wait for it.
 
-Every command that starts, forms, joins, restarts or heals reports success only once the cluster has
-settled: it has a leader with quorum, its members have joined and hold a lease, the witness's vote
-counts, the volumes are usable, and the VMs that should run do. What an operator has stopped, paused
-or taken offline is not expected to come back.
+A cluster has settled when it has a leader with quorum, its members have joined and hold a lease,
+the witness's vote counts, the volumes are usable, and the VMs that should run do. What an operator
+has stopped, paused or taken offline is not expected to come back.
+
+docs/reference/exit-codes.md lists the commands that wait for this, and what gives only a warning.
 """
 
 import enum
@@ -47,7 +48,7 @@ class Missing:
 
     part: Part
     text: str
-    """Completes "waiting for"."""
+    """The words that follow "waiting for" in a message."""
 
     is_blocked: bool = False
     """The cluster has recorded why it cannot have it, as for a VM that fits on no node.
@@ -83,7 +84,7 @@ def find_missing(
     if not seen.quorum["has_quorum"]:
         return [Missing(Part.QUORUM, f"quorum ({seen.quorum['outlook'].rstrip('.')})")]
     storage_may_fail = storage_may_fail or started is not None or seen.quorum["forced"]
-    nodes = [node for node in seen.nodes if not _is_kept_out(node)]
+    nodes = [node for node in seen.nodes if not _is_stopped_or_quarantined(node)]
     if started is not None:
         chosen = NameIndex(started)
         nodes = [node for node in nodes if node["name"] in chosen]
@@ -100,7 +101,7 @@ def find_missing(
     ]
 
 
-def _is_kept_out(node: "Node") -> bool:
+def _is_stopped_or_quarantined(node: "Node") -> bool:
     return node["stopped"] or "Quarantined" in node.get("status_information", ())
 
 
@@ -147,7 +148,9 @@ def _missing_volumes(
 
 def _missing_vms(vms: Iterable["Vm"], nodes: Iterable["Node"]) -> Iterator[Missing]:
     # A VM that is tied to a stopped, paused or evicted node starts only once an operator has acted.
-    hosts = {node["name"] for node in nodes if not (_is_kept_out(node) or node["paused"])}
+    hosts = {
+        node["name"] for node in nodes if not (_is_stopped_or_quarantined(node) or node["paused"])
+    }
     for vm in vms:
         is_running = vm["state"] == "Online" and (vm["running"] or vm["paused"])
         if vm["wish"] != "on" or is_running:
@@ -168,7 +171,7 @@ def _nodes_of(vm: "Vm") -> set[str]:
 
 
 def describe(missing: Sequence[Missing]) -> str:
-    """Return the text that completes "waiting for"."""
+    """Return the words that follow "waiting for" in a message."""
     texts = [each.text for each in missing[:NAMED_MAX]]
     if len(missing) > NAMED_MAX:
         texts.append(f"and {len(missing) - NAMED_MAX} more")
@@ -178,7 +181,7 @@ def describe(missing: Sequence[Missing]) -> str:
 async def read_missing(
     api: Api, started: Collection[str] | None = None, *, storage_may_fail: bool = False
 ) -> list[Missing]:
-    """Ask one cluster what it lacks. A coordinator that does not answer is among that."""
+    """Ask one cluster what it lacks. A coordinator that does not answer counts as missing."""
     try:
         status = await get_summary(api)
         if status["leader"] is None:
@@ -215,7 +218,7 @@ async def _wanted_volumes(api: Api) -> list[Data]:
 
 
 class Clock(Protocol):
-    """A `Session` is one."""
+    """The time, and the pause between two polls. `Session` implements this."""
 
     def now(self) -> float: ...
 

@@ -59,10 +59,8 @@ class Shared:
     def lab(self, options: Mapping[str, Any]) -> Lab:
         if self._lab is None or options != self._options:
             self.end()
-            self._lab, self._options = (
-                self._open.enter_context(_create_lab(options, self._command)),
-                options,
-            )
+            self._lab = self._open.enter_context(_create_lab(options, self._command))
+            self._options = options
         return self._lab
 
     def end(self) -> None:

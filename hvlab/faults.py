@@ -164,8 +164,9 @@ class ArmedFault(Fault):
         await self._heal(self.id)
         self._require("healed")
         if self._heal_listed is not None:
+            # The fault has ended already, so this second heal only waits for the cluster to settle.
             with contextlib.suppress(Refused, Unreachable):  # the test has stopped its lab
-                await self._heal_listed(self.id)  # which has only to wait for the cluster
+                await self._heal_listed(self.id)
 
     async def _reach(self, state: str, within_s: float) -> None:
         deadline = asyncio.get_running_loop().time() + within_s

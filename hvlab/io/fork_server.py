@@ -103,7 +103,7 @@ class ForkedProcess:
         self._lock = threading.Lock()
 
     def detach(self) -> None:
-        """Do without the exit code. Call either this or `wait`."""
+        """Stop listening for the exit code. Call either this or `wait`."""
         self._link.close()
 
     def poll(self) -> int | None:
@@ -140,7 +140,9 @@ class ForkedProcess:
     def _is_running(self) -> bool:
         with contextlib.suppress(OSError):
             fields = Path(f"/proc/{self.pid}/stat").read_bytes().rpartition(b")")[2].split()
-            return fields[0] not in (b"Z", b"X") and int(fields[19]) == self.start_time
+            state = fields[0]
+            start_time = int(fields[19])  # differs if the pid has been reused
+            return state not in (b"Z", b"X") and start_time == self.start_time
         return False
 
 

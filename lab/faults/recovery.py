@@ -24,7 +24,7 @@ def has_fault_in_force(lab: LabRecord) -> bool:
 async def until_recovered(lab: LabRecord, done: str, note: Note) -> None:
     """Wait until the cluster has settled. Raises Inconclusive, whose message begins with `done`.
 
-    While another fault is in force, there is no telling what the cluster can reach, so the wait
+    While another fault is in force, the cluster may be unable to settle, so the wait
     ends at once. A node that is off counts as such a fault.
     """
 
