@@ -15,8 +15,8 @@ from lab.bench.benchmark import PartResult
 from lab.bench.migration import comparisons
 from lab.bench.page import as_html
 from lab.errors import LabError
+from lab.experiment.identity import installed_versions
 from lab.experiment.machine_features import machine_features
-from lab.experiment.runner import installed_versions
 from lab.report.page import Machine
 
 

@@ -14,7 +14,7 @@ from lab.experiment.disturbance import (
     worse_by_at_least,
 )
 from lab.experiment.runs import RESULTS, Run, by_outcome, values, with_outcome
-from lab.experiment.saved import Saved
+from lab.experiment.saved import Saved, changed_facts
 from lab.experiment.stats import REPEATS_MIN, Ratio
 from protocol.units import plural
 
@@ -129,12 +129,12 @@ def compare(old: Saved, new: Saved, results: Sequence[str], threshold: float) ->
     for case, old_runs in old.runs.items():
         wanted = dict.fromkeys(results, True) or _default_results(case, old, new)
         rows += _judge_case(case, wanted, old_runs, new.runs.get(case, []), threshold)
-    differences = _differences(old.facts, new.facts, "not recorded")
+    differences = changed_facts(old.facts, new.facts, "not recorded")
     cases_by_difference: dict[str, list[str]] = {}
     for case in common:
         changes = ["settings: unknown, because releases before 0.5.0 did not record them"]
         if case in old.settings and case in new.settings:
-            changes = _differences(old.settings[case], new.settings[case], "default")
+            changes = changed_facts(old.settings[case], new.settings[case], "default")
         for change in changes:
             cases_by_difference.setdefault(change, []).append(case)
     for change, cases in cases_by_difference.items():
@@ -180,14 +180,6 @@ def _judge_case(
                 side = "new" if outcome in old else "old"
                 row = replace(row, reason=f"no {side} run had this outcome")
             yield replace(row, outcome=outcome, is_required=is_required)
-
-
-def _differences(old: Mapping[str, Any], new: Mapping[str, Any], absent: str) -> list[str]:
-    return [
-        f"{key}: {old.get(key, absent)} -> {new.get(key, absent)}"
-        for key in {**old, **new}
-        if old.get(key) != new.get(key)
-    ]
 
 
 def _judge(

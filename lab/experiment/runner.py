@@ -1,7 +1,6 @@
 """Run an experiment. Each finished run is appended to a journal, from which it can continue."""
 
 import fcntl
-import hashlib
 import itertools
 import json
 import os
@@ -10,13 +9,11 @@ import tempfile
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
-from importlib.metadata import version
 from pathlib import Path
 from typing import IO, Any
 
 import uvloop
 
-import hvlab
 from agent.memory.io.guest_memory import available_bytes
 from cli.errors import CliError
 from hvlab.io.site import Site
@@ -28,9 +25,15 @@ from lab.errors import LabError, TopologyError
 from lab.experiment import one_run
 from lab.experiment.case import Case
 from lab.experiment.conditions import Unsupported
-from lab.experiment.design import Experiment, settings_of
+from lab.experiment.design import Experiment
+from lab.experiment.identity import (
+    as_begun,
+    changed_conditions,
+    has_whole_identity,
+    require_same_inputs,
+    start_entry,
+)
 from lab.experiment.labs import OWN_LAB, LabChoice, Labs, lab_topology, scratch_folder
-from lab.experiment.machine_features import machine_features
 from lab.experiment.placement import PropertyUnavailable
 from lab.experiment.progress import estimate_run_s, rough_time, time_left_s
 from lab.experiment.results import write_results
@@ -42,14 +45,12 @@ from lab.experiment.undoing import NotRestored
 from lab.home import Home
 from lab.net.fabric.layout import COMPOSE
 from lab.process.interrupts import interrupt_on_termination, uninterrupted
-from lab.report.page import Machine
 from lab.topology.topology import Topology
 from protocol.io.clock import boottime
 from protocol.units import exact_size, plural
 from protocol.workload import BUILTIN_TRACES, parse_workload
 
 FORECAST_S = 5.0
-LIBRARIES = ("numpy", "uvloop", "zstandard")
 
 
 @interrupt_on_termination()
@@ -69,15 +70,21 @@ def run_experiment(
     folder.mkdir(parents=True, exist_ok=True)
     with (folder / JOURNAL).open("a+b") as journal:
         entries, whole_bytes = _read(journal)
-        if all("design" in entry for entry in entries):  # a start that failed binds nobody
-            entries = []
-            whole_bytes = 0
-        else:
+        continues = any("case" in entry for entry in entries)  # a start that failed binds nobody
+        if continues:
             design = entries[0].get("design")
             experiment = as_begun(experiment, design, folder, predict=predict, lab=lab)
+            now = start_entry(experiment, predict=predict, lab=lab)
+            is_complete = not _missing_runs(experiment, entries)
+            continues = _keep_or_set_aside(entries, now, folder, note, is_complete=is_complete)
+        if not continues:
+            entries = []
+            whole_bytes = 0
+        elif lab.api:
+            note("warning: changes of the running lab since the earlier runs are not seen.")
         journal.truncate(whole_bytes)
-        done = {(entry["case"], entry["repeat"]) for entry in entries if "case" in entry}
-        todo = [(n, case) for n, case in planned_runs(experiment) if (case.name, n) not in done]
+        done = [entry for entry in entries if "case" in entry]
+        todo = _missing_runs(experiment, entries)
         estimates_s = [
             FORECAST_S if predict else estimate_run_s(case, experiment.topology) for _, case in todo
         ]
@@ -160,41 +167,40 @@ def describe_run(run: Run, main_result: str = "copy_s") -> str:
     return f"{run['case']}: {setback(run) or run['outcome']}, {result}{busy}"
 
 
-def installed_versions() -> dict[str, str]:
-    return {"hvlab": hvlab.__version__, **{name: version(name) for name in LIBRARIES}}
+def _keep_or_set_aside(
+    entries: Sequence[Run],
+    now: Run,
+    folder: Path,
+    note: Callable[[str], None],
+    *,
+    is_complete: bool,
+) -> bool:
+    """Return whether the journal's runs count. If not, copy it to another file."""
+    starts = [entry for entry in entries if "design" in entry]
+    require_same_inputs(starts, now, folder)
+    if now["inputs"] and not has_whole_identity(starts[0]):
+        names = ", ".join(now["inputs"])
+        note(f"warning: an earlier release began these runs, so a change of {names} is not seen.")
+    changes = "; ".join(changed_conditions(starts[-1], now))
+    if not changes:
+        return True
+    # Earlier releases promised that an upgrade continues their experiments.
+    if is_complete or not has_whole_identity(starts[-1]):
+        note(f"warning: the runs in {folder} had other conditions ({changes}).")
+        return True
+    copies = (folder / f"runs-{number}.jsonl" for number in itertools.count(1))
+    copy = next(path for path in copies if not path.exists())
+    with copy.open("xb") as file:
+        file.write((folder / JOURNAL).read_bytes())
+        file.flush()
+        os.fsync(file.fileno())
+    note(f"All runs are done again under the new conditions ({changes}). {copy} has the old ones.")
+    return False
 
 
-def _fingerprint(experiment: Experiment, predict: bool, lab: LabChoice) -> str:
-    """Hash what determines the measurements. Repeats, the baseline and plots may change."""
-    files = [Path(name).read_bytes() for name in experiment.policies]
-    topology = experiment.topology and experiment.topology.model_dump_json()
-    text = repr((experiment.cases, topology, files, predict))
-    conditions = [case.conditions.stated() for case in experiment.cases]
-    if any(conditions) or lab != OWN_LAB:  # otherwise it is the hash of earlier releases
-        text += repr((conditions, str(lab)))
-    if settings := [case.cluster.stated() for case in experiment.cases if case.cluster]:
-        text += json.dumps(settings, sort_keys=True)
-    return _hash(text)
-
-
-def _hash(text: str) -> str:
-    return hashlib.sha256(text.encode()).hexdigest()
-
-
-def as_begun(
-    experiment: Experiment, design: object, folder: Path, *, predict: bool, lab: LabChoice = OWN_LAB
-) -> Experiment:
-    """Return the version of the experiment that has the fingerprint in the folder's journal."""
-    versions = [experiment]
-    if experiment.is_builtin:
-        versions.append(experiment.with_rate_limits())
-    for candidate in versions:
-        if _fingerprint(candidate, predict, lab) == design:
-            return candidate
-    raise TopologyError(
-        f"{folder / JOURNAL} has runs of other cases, policy code, topology or lab: choose "
-        "another folder with --output"
-    )
+def _missing_runs(experiment: Experiment, entries: Sequence[Run]) -> list[tuple[int, Case]]:
+    done = {(entry["case"], entry["repeat"]) for entry in entries if "case" in entry}
+    return [(n, case) for n, case in planned_runs(experiment) if (case.name, n) not in done]
 
 
 def _read(journal: IO[bytes]) -> tuple[list[Run], int]:
@@ -221,21 +227,7 @@ def do_runs(
     lab: LabChoice = OWN_LAB,
 ) -> None:
     """Pass `record` the journal's entry for this start, and then one for each run."""
-    start = {
-        "design": _fingerprint(experiment, predict, lab),
-        "machine": str(Machine.current()),
-        "features": machine_features(),
-        "versions": installed_versions(),
-        "lab": str(lab),
-        "main_result": experiment.main_result,
-        "results_to_judge": experiment.results_to_judge(),
-        "settings": {case.name: settings_of(case) for case in experiment.cases},
-    }
-    if experiment.topology:
-        start["topology"] = _hash(experiment.topology.model_dump_json(exclude_unset=True))[:12]
-    if files := [Path(name).read_bytes() for name in experiment.policies]:
-        start["policies"] = _hash(repr(files))[:12]
-    record(start)
+    record(start_entry(experiment, predict=predict, lab=lab))
     with engine_for(lab.fabric, lambda _line: None), scratch_folder(experiment) as scratch:
         run_all = _run_in_containers if lab.fabric == COMPOSE else _run_all
         if _can_run_in_console(experiment, lab):

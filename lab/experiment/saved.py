@@ -16,6 +16,7 @@ from protocol.io.text_file import read_text_file
 
 JOURNAL = "runs.jsonl"
 FILE_BYTES_MAX = 256 << 20
+_FACT_KEYS = ("source", "lab", "topology", "policies", "warmup", "timeout_s")
 _MACHINE = re.compile(r".* UTC: ((\d+) processors.*); load average at start: ([\d.]+),.*")
 
 
@@ -155,12 +156,31 @@ def _add_results_to_judge(saved: Saved, cases: Iterable[str], data: Mapping[str,
         saved.results_to_judge |= dict.fromkeys(cases, known)
 
 
+def facts_of(start: Mapping[str, Any]) -> dict[str, str]:
+    """Return what decided the results of one start, apart from the settings of its cases."""
+    match = _MACHINE.fullmatch(start["machine"])
+    facts = {
+        "machine": match[1] if match else start["machine"],
+        **start.get("versions", {}),
+        **{key: start[key] for key in _FACT_KEYS if key in start},
+        **{f"the content of {name}": digest for name, digest in start.get("inputs", {}).items()},
+        **start.get("features", {}),
+    }
+    return {name: str(value) for name, value in facts.items()}
+
+
+def changed_facts(old: Mapping[str, Any], new: Mapping[str, Any], absent: str) -> list[str]:
+    return [
+        f"{key}: {old.get(key, absent)} -> {new.get(key, absent)}"
+        for key in {**old, **new}
+        if old.get(key) != new.get(key)
+    ]
+
+
 def _add_facts(saved: Saved, start: Mapping[str, Any]) -> bool:
     """Return whether the load average, which is all that older releases have, was too high."""
     match = _MACHINE.fullmatch(start["machine"])
-    saved.facts["machine"] = match[1] if match else start["machine"]
-    saved.facts |= {name: str(version) for name, version in start.get("versions", {}).items()}
-    saved.facts |= {key: str(start[key]) for key in ("lab", "topology", "policies") if key in start}
+    saved.facts |= facts_of(start)
     return match is not None and float(match[3]) >= int(match[2])
 
 

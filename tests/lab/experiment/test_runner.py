@@ -1,13 +1,18 @@
 """Which experiment may continue the runs in a folder."""
 
+import json
 import shutil
 from pathlib import Path
 
 import pytest
 
 from lab.errors import TopologyError
+from lab.experiment.comparison import compare
 from lab.experiment.design import BUILTIN, load_experiment
-from lab.experiment.runner import as_begun
+from lab.experiment.identity import as_begun, start_entry
+from lab.experiment.labs import OWN_LAB
+from lab.experiment.runner import run_experiment
+from lab.experiment.saved import read_saved
 
 FINGERPRINTS_OF_F40A36FA = {
     "compression": "7cfe1f905892dbb413c413d28de02046075ac5b89457c504873a74751921fb52",
@@ -34,3 +39,62 @@ def test_users_file_that_has_changed_in_the_same_way_is_refused(tmp_path):
 
     with pytest.raises(TopologyError, match="--output"):
         as_begun(experiment, FINGERPRINTS_OF_F40A36FA["compression"], tmp_path, predict=False)
+
+
+def with_trace(folder, last_page, repeats=1):
+    intervals = [[0.1, f"1-{last_page}"]]
+    trace = {"kind": "hvlab-trace", "format": 1, "memory_bytes": "8MiB", "intervals": intervals}
+    (folder / "app.json").write_text(json.dumps(trace))
+    (folder / "e.yaml").write_text(
+        f"repeats: {repeats}\nwarmup: 0\nfixed: {{memory: 8MiB, workload: 'trace:app.json'}}\n"
+    )
+    return load_experiment(folder / "e.yaml")
+
+
+def save_one_run(experiment, folder, **changes):
+    start = start_entry(experiment, predict=False, lab=OWN_LAB) | changes
+    run = {"case": "default", "repeat": 1, "outcome": "failed", "reason": "the stored run"}
+    folder.mkdir()
+    (folder / "runs.jsonl").write_text(f"{json.dumps(start)}\n{json.dumps(run)}\n")
+    return folder
+
+
+def test_edited_trace_is_refused(tmp_path):
+    output = save_one_run(with_trace(tmp_path, 10), tmp_path / "out")
+
+    with pytest.raises(TopologyError, match=r"app\.json changed.*--output"):
+        run_experiment(with_trace(tmp_path, 1500), output, print)
+
+
+def test_comparison_names_an_edited_trace(tmp_path):
+    old = save_one_run(with_trace(tmp_path, 10), tmp_path / "old")
+    new = save_one_run(with_trace(tmp_path, 1500), tmp_path / "new")
+
+    (difference,) = compare(read_saved(old), read_saved(new), (), 0.1).differences
+
+    assert "app.json" in difference
+
+
+@pytest.mark.parametrize("changes", [{}, {"source": "other"}, {"warmup": 3}, {"machine": "other"}])
+def test_finished_runs_of_other_conditions_are_reused_with_a_warning(changes, tmp_path):
+    experiment = with_trace(tmp_path, 10)
+    output = save_one_run(experiment, tmp_path / "out", **changes)
+    notes = []
+
+    run_experiment(experiment, output, notes.append)
+
+    warnings = [note for note in notes if note.startswith("warning")]
+    assert len(warnings) == len(changes)
+    assert all(key in warnings[0] for key in changes)
+
+
+@pytest.mark.live
+@pytest.mark.slow
+def test_runs_of_other_conditions_are_set_aside_and_done_again(tmp_path):
+    output = save_one_run(with_trace(tmp_path, 10), tmp_path / "out", source="other")
+    before = (output / "runs.jsonl").read_text()
+
+    _, runs = run_experiment(with_trace(tmp_path, 10, repeats=2), output, print)
+
+    assert [run["outcome"] for run in runs] == ["completed", "completed"]
+    assert (output / "runs-1.jsonl").read_text() == before
