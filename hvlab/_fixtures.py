@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from hvlab._plugin_names import HIDDEN, MARKER
-from hvlab._verdicts import FAILED, USED
+from hvlab._verdicts import FAILED
 from hvlab.errors import LabError, is_expected
 from hvlab.io.command import Command
 from hvlab.lab import Lab
@@ -15,20 +15,14 @@ from hvlab.lab import Lab
 __tracebackhide__ = is_expected
 
 
-def dedicated_lab(
-    request: pytest.FixtureRequest, folders: pytest.TempPathFactory, command: Command
-) -> Iterator[Lab]:
+def dedicated_lab(request: pytest.FixtureRequest, command: Command) -> Iterator[Lab]:
     with _create_lab(_marker_options(request), command) as lab:
-        _register_lab(request, lab, folders)
         yield lab
         lab._abandon()  # what is left belongs to a test that failed or was skipped
 
 
-def shared_lab(
-    request: pytest.FixtureRequest, folders: pytest.TempPathFactory, shared: "Shared"
-) -> Iterator[Lab]:
+def shared_lab(request: pytest.FixtureRequest, shared: "Shared") -> Iterator[Lab]:
     lab = shared.lab(_marker_options(request))
-    _register_lab(request, lab, folders)
     lab._begin_check()
     members = lab._members()
     yield lab
@@ -90,9 +84,3 @@ def _create_lab(options: Mapping[str, Any], command: Command) -> Lab:
         return Lab(**options, _command=command)
     except (TypeError, ValueError) as exc:
         raise pytest.UsageError(f"invalid hvlab marker ({exc}): {MARKER}") from exc
-
-
-def _register_lab(
-    request: pytest.FixtureRequest, lab: Lab, folders: pytest.TempPathFactory
-) -> None:
-    request.node.stash.setdefault(USED, []).append((lab, folders))

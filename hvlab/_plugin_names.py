@@ -7,4 +7,6 @@ MARKER = (
 GAP = "hvlab gap"
 HIDDEN = "hvlab hidden marker"
 UNCHECKED = "hvlab not checked"
+OVERDUE = "hvlab overdue"
+WARNING = "hvlab warning"
 IGNORED = "hvlab ignored"

@@ -48,6 +48,8 @@ class _WatchedMethod(functools.partial[Any]):
 class UnawaitedCalls:
     def __init__(self) -> None:
         self._calls: list[_Call] = []
+        self.count = 0
+        """All calls so far, awaited or not."""
 
     def watch(self, owner: T) -> T:
         """Record the calls of all public async methods of `owner` from now on, and return it."""
@@ -61,6 +63,7 @@ class UnawaitedCalls:
         return owner
 
     def _add(self, name: str, result: Any, caller: FrameType) -> None:
+        self.count += 1
         missing = "awaited" if inspect.iscoroutine(result) else "entered with `async with`"
         place = f"{caller.f_code.co_filename}:{caller.f_lineno}"
         self._calls = [call for call in self._calls if not call.has_started]

@@ -10,15 +10,16 @@ from pathlib import Path
 import pytest
 
 from hvlab._failure_report import sections
-from hvlab._plugin_names import GAP, IGNORED, UNCHECKED
+from hvlab._notes import take_notes
+from hvlab._plugin_names import GAP, IGNORED
+from hvlab._test_labs import fixture_values, labs_of, new_folder
 from hvlab.errors import Inconclusive, Violated, is_expected
 from hvlab.gaps import Gap
 from hvlab.io.journal import JournalReader
-from hvlab.lab import _UNCHECKED, Lab
+from hvlab.lab import Lab
 
 __tracebackhide__ = is_expected
 
-USED = pytest.StashKey[list[tuple[Lab, pytest.TempPathFactory]]]()
 FAILED = pytest.StashKey[bool]()
 SEEN_LINES = pytest.StashKey[set[str]]()
 GAP_READERS = pytest.StashKey[dict[Path, JournalReader]]()
@@ -26,49 +27,49 @@ IGNORED_EVENT = re.compile(r'^.* text=("(?:[^"\\]|\\.)*") id=9160 .*$', re.MULTI
 
 
 def add_violations(item: pytest.Item, failure: Exception) -> None:
-    for lab, _ in item.stash.get(USED, []):
+    for lab in labs_of(item):
         lab._add_violations(failure)
 
 
 def conclude(item: pytest.Item) -> None:
     """Fail a test that has passed, if one of its labs has another verdict."""
-    try:
-        for lab in _labs_among_fixtures(item):
-            lab._unawaited.conclude()
-        for lab, _ in item.stash.get(USED, []):
-            if not lab._conclude():
+    messages = []
+    for lab in dict.fromkeys([*labs_of(item), *fixture_values(item)]):
+        try:
+            if not lab._conclude(ends_test=True):
                 item.stash[FAILED] = True  # the next test must not get a lab that is still broken
-    except (Inconclusive, Violated) as error:
-        message = f"{type(error).__name__}: {error}"
-        raise pytest.fail.Exception(message, pytrace=False) from None
-
-
-def _labs_among_fixtures(item: pytest.Item) -> list[Lab]:
-    """Return the test's labs, including those of the user's own fixtures."""
-    values = (getattr(item, "funcargs", None) or {}).values()
-    return [value for value in values if isinstance(value, Lab)]
+        except (Inconclusive, Violated) as error:
+            lab._add_violations(error)  # an unawaited call is reported before the checker is asked
+            messages += [f"{type(error).__name__}: {error}", *getattr(error, "__notes__", ())]
+    if messages:
+        raise pytest.fail.Exception("\n".join(messages), pytrace=False)
 
 
 def extend_report(item: pytest.Item, report: pytest.TestReport) -> None:
-    for lab, _ in item.stash.get(USED, []):
+    labs = labs_of(item)
+    labs_with_logs = [lab for lab in labs if not lab._is_connected and lab.logs.is_dir()]
+    for lab in labs_with_logs:
         report.user_properties += _gap_properties(lab, item.config.stash)
-    while _UNCHECKED:
-        report.user_properties.append((UNCHECKED, _UNCHECKED.popleft()))
+    report.user_properties += take_notes()
     if not report.passed:
-        for lab in _labs_among_fixtures(item):
+        for lab in (*labs, *fixture_values(item)):
             lab._unawaited.forget()  # or the next test of a shared lab would be blamed
     if report.failed:
         item.stash[FAILED] = True
-        for lab in _labs_among_fixtures(item):
-            if lab.api and lab.logs.is_dir():
+        for lab in labs:
+            if lab._is_connected or lab in labs_with_logs:
                 report.sections.extend(sections(lab))
-        for lab, folders in item.stash.get(USED, []):
-            if lab.logs.is_dir():  # otherwise it has stopped, and its logs were saved earlier
-                lab._fetch_logs()
-                saved = shutil.copytree(lab.logs, folders.mktemp(lab.name) / "logs")
-                for number, (_, transcript) in enumerate(lab._transcripts, start=1):
-                    (saved / f"script-{number}.txt").write_bytes(transcript)
-                report.sections.append((f"logs of {lab.name}", f"saved in {saved}"))
+        for lab in labs_with_logs:
+            saved = _save_logs(lab, new_folder(item.config, lab.name))
+            report.sections.append((f"logs of {lab.name}", f"saved in {saved}"))
+
+
+def _save_logs(lab: Lab, folder: Path) -> Path:
+    lab._fetch_logs()
+    saved = shutil.copytree(lab.logs, folder / "logs")
+    for number, (_, transcript) in enumerate(lab._transcripts, start=1):
+        (saved / f"script-{number}.txt").write_bytes(transcript)
+    return saved
 
 
 def _gap_properties(lab: Lab, stash: pytest.Stash) -> Iterator[tuple[str, str]]:

@@ -6,7 +6,7 @@ import json
 import os
 import subprocess
 import threading
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from typing import Any, Literal, Self, TypedDict
 
 from hvlab._paths import child_environment
@@ -220,6 +220,11 @@ class HeldFaults:
     def __init__(self) -> None:
         self.all: list[ArmedFault] = []
         self.awaiting_hit: set[int] = set()
+        self.shared_ids: set[int] = set()
+        """The faults that a fixture has injected for several tests."""
+
+    def ids(self) -> set[int]:
+        return {fault.id for fault in self.all} | self.awaiting_hit
 
     @property
     def active(self) -> list[ArmedFault]:
@@ -236,19 +241,31 @@ class HeldFaults:
             raise
         return fault
 
-    def conclude(self, list_faults: Callable[[], Any]) -> bool:
+    def conclude(self, list_faults: Callable[[], Any], *, keeps_shared: bool = False) -> bool:
         """Heal the held faults, and return whether that worked. Raises if any had no effect."""
-        self._require_hits(list_faults)
-        faults = self.active
+        kept = self.shared_ids if keeps_shared else set()
+        self._require_hits(self.awaiting_hit - kept, list_faults)
+        faults = [fault for fault in self.active if fault.id not in kept]
         for fault in reversed(faults):
             fault._release()
         for fault in faults:
             fault._require("verified")
         return all("healed" in fault._text_by_state for fault in faults)
 
-    def _require_hits(self, list_faults: Callable[[], Any]) -> None:
-        ids = self.awaiting_hit
-        self.awaiting_hit = set()
+    def end_test(self) -> list[int]:
+        """Heal a test's held faults without a verdict, and return their ids."""
+        self.awaiting_hit &= self.shared_ids
+        faults = [fault for fault in self.all if fault.id not in self.shared_ids]
+        for fault in reversed(faults):
+            if not fault._is_released:
+                fault._release()
+        return [fault.id for fault in faults]
+
+    def forget(self, ids: Collection[int]) -> None:
+        self.all = [fault for fault in self.all if fault.id not in ids]
+
+    def _require_hits(self, ids: set[int], list_faults: Callable[[], Any]) -> None:
+        self.awaiting_hit -= ids
         if not ids or "PYTEST_CURRENT_TEST" not in os.environ:
             return  # a program that is not a test may inject what it likes
         try:

@@ -18,6 +18,8 @@ from urllib.parse import quote
 
 from hvlab._disruptions import read_account
 from hvlab._new_vm import RESOURCE_PREFIXES, NewVm, translate
+from hvlab._notes import add_note, warn
+from hvlab._plugin_names import OVERDUE, UNCHECKED
 from hvlab._unawaited import UnawaitedCalls
 from hvlab.calls import Call
 from hvlab.clients import Clients
@@ -65,8 +67,8 @@ CUTS = ("cut", "isolate", "drop-outbound", "drop-inbound")
 SITE_COMMANDS = ("fault", "power", "client")
 """The commands that need more of a lab than its API."""
 
-_UNCHECKED: deque[str] = deque(maxlen=1000)
-"""What the checkers of this process's labs could not check. The pytest plugin takes it."""
+_OPEN_LABS: list["Lab"] = []
+"""This process's labs, for the pytest plugin."""
 
 Argument = str | float | os.PathLike[str]
 Option = Argument | bool | None
@@ -139,6 +141,7 @@ class Lab:
             }
         )
         self._is_compose = fabric == "compose"
+        self._is_of_plugin = _command is not None
         self._shared_command = None if self._is_compose else _command
         owner = COMPOSE_OWNER if self._is_compose else BATCH
         self._command = self._shared_command or Command(
@@ -154,6 +157,7 @@ class Lab:
         self._unawaited.watch(self)
         self._checker: Command | None = None
         self._is_checking = False
+        self._has_judged_a_test = False
         self._client_results: list[Mapping[str, Any]] = []
         self._forwards = PortForwards()
         self._faults = HeldFaults()
@@ -278,6 +282,7 @@ class Lab:
         else:
             self._bring_up()
         self._begin_check()
+        _OPEN_LABS.append(self)
 
     def _bring_up(self) -> None:
         if not self._is_compose:
@@ -318,21 +323,39 @@ class Lab:
             self._checker.ask("check", *words)
             self._is_checking = True
 
-    def _conclude(self) -> bool:
-        """Give the verdicts of the checker and the armed faults. Return whether those healed."""
+    def _conclude(self, *, ends_test: bool = False) -> bool:
+        """Give the verdicts of the checker and the armed faults. Return whether those healed.
+
+        With `ends_test`, the lab lives on, and so do the faults of fixtures with a wider scope.
+        """
+        needs_evidence = ends_test or not self._has_judged_a_test
+        self._has_judged_a_test |= ends_test
         self._unawaited.conclude()
-        if self._checker is not None and self._is_checking:
-            self._is_checking = False
-            verdict = self._checker.ask("stop")
-            _UNCHECKED.extend(verdict.get("unchecked", ()))  # an older container has none
-            if verdict["violations"]:
-                raise Violated("\n".join([*verdict["violations"], *verdict.get("overdue", ())]))
-            if verdict["doubt"]:
-                raise Inconclusive(f"the checker {verdict['doubt']}", "inconclusive")
-        return self._faults.conclude(lambda: self._find_site().ask("fault", "list"))
+        self._conclude_check(needs_evidence=needs_evidence)
+        return self._faults.conclude(
+            lambda: self._find_site().ask("fault", "list"), keeps_shared=ends_test
+        )
+
+    def _conclude_check(self, *, needs_evidence: bool) -> None:
+        """The time between the last test and the lab's end may have nothing to examine."""
+        if self._checker is None or not self._is_checking:
+            return
+        self._is_checking = False
+        verdict = self._checker.ask("stop")
+        overdue = verdict.get("overdue", ())
+        if needs_evidence:
+            for text in verdict.get("unchecked", ()):  # an older container has none
+                add_note(UNCHECKED, text)
+        if verdict["violations"]:
+            raise Violated("\n".join([*verdict["violations"], *overdue]))
+        for text in overdue:
+            warn(OVERDUE, text)
+        if verdict["doubt"] and needs_evidence:
+            raise Inconclusive(f"the checker {verdict['doubt']}", "inconclusive")
 
     def _add_violations(self, error: Exception) -> None:
         """End the check of a test that has failed, and note the violations, which may say why."""
+        self._has_judged_a_test = True
         if self._checker is not None and self._is_checking:
             self._is_checking = False
             with contextlib.suppress(LabError):
@@ -348,9 +371,13 @@ class Lab:
         had_faults = bool(own or self._injected)
         self._injected.clear()
         self._faults.awaiting_hit.clear()
-        if ids := [f"--id={fault.id}" for fault in own if fault.id]:
-            self._find_site().ask("fault", "heal", *ids)
+        self._heal_ids([fault.id for fault in own if fault.id])
         return had_faults
+
+    def _heal_ids(self, ids: list[int]) -> None:
+        """Heal those faults that have not ended, and wait until the cluster has settled. Blocks."""
+        if ids:
+            self._find_site().ask("fault", "heal", *(f"--id={each}" for each in ids))
 
     def _members(self) -> set[str]:
         """Return the nodes that are members of the cluster now. Blocks."""
@@ -371,6 +398,8 @@ class Lab:
                 self._command.ask("logs")
 
     def _stop(self) -> None:
+        with contextlib.suppress(ValueError):
+            _OPEN_LABS.remove(self)
         self._abandon()
         self._forwards.end()
         self._site_pool.end()

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from hvlab._plugin_names import GAP, HIDDEN, MARKER, UNCHECKED
+from hvlab._plugin_names import GAP, HIDDEN, MARKER, OVERDUE, UNCHECKED, WARNING
 from hvlab.errors import is_expected
 
 if TYPE_CHECKING:
@@ -35,6 +35,37 @@ def pytest_configure(config: pytest.Config) -> None:
 
 def _may_have_labs() -> bool:
     return "hvlab.lab" in sys.modules
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_fixture_setup(request: pytest.FixtureRequest) -> Generator[None, object, object]:
+    before = {}
+    if _may_have_labs():
+        from hvlab._test_labs import fault_ids_by_lab
+
+        before = fault_ids_by_lab()
+    value = yield
+    if _may_have_labs():
+        from hvlab._test_labs import after_fixture
+
+        after_fixture(request, before)
+    return value
+
+
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    """Runs before pytest's own hook, which sets up the fixtures."""
+    if _may_have_labs():
+        from hvlab._test_labs import before_test
+
+        before_test(item)
+
+
+def pytest_runtest_teardown(item: pytest.Item) -> None:
+    """Runs before pytest's own hook, which tears the fixtures down."""
+    if _may_have_labs():
+        from hvlab._test_labs import after_test
+
+        after_test(item)
 
 
 @pytest.hookimpl(wrapper=True)
@@ -70,6 +101,8 @@ def pytest_runtest_makereport(
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
     _summarize(terminalreporter, GAP, "gaps between hvlab and Windows")
     _summarize(terminalreporter, UNCHECKED, "what hvlab could not check")
+    _summarize(terminalreporter, OVERDUE, "time bounds that the cluster missed")
+    _summarize(terminalreporter, WARNING, "what hvlab's commands warned of")
     _summarize(terminalreporter, HIDDEN, "warning: one hvlab marker hides another")
 
 
@@ -88,19 +121,15 @@ def _summarize(terminalreporter: pytest.TerminalReporter, kind: str, title: str)
 
 
 @pytest.fixture
-def lab(
-    request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory, _command: "Command"
-) -> Iterator["Lab"]:
+def lab(request: pytest.FixtureRequest, _command: "Command") -> Iterator["Lab"]:
     """A lab dedicated to this test, which may change or break it freely."""
     from hvlab._fixtures import dedicated_lab
 
-    yield from dedicated_lab(request, tmp_path_factory, _command)
+    yield from dedicated_lab(request, _command)
 
 
 @pytest.fixture
-def cluster(
-    request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory, _shared: "Shared"
-) -> Iterator["Lab"]:
+def cluster(request: pytest.FixtureRequest, _shared: "Shared") -> Iterator["Lab"]:
     """A lab shared by consecutive tests, each of which must leave it as it found it.
 
     A test's faults are healed, and the next test waits until the cluster has settled. The lab is
@@ -108,7 +137,7 @@ def cluster(
     """
     from hvlab._fixtures import shared_lab
 
-    yield from shared_lab(request, tmp_path_factory, _shared)
+    yield from shared_lab(request, _shared)
 
 
 @pytest.fixture(scope="session")

@@ -11,7 +11,9 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any, TypeVar
 
+from hvlab._notes import warn
 from hvlab._paths import child_environment
+from hvlab._plugin_names import WARNING
 from hvlab.errors import Failed, Inconclusive, LabError, Refused, Unreachable, is_expected
 from hvlab.io.fork_server import hold_fork_server
 from hvlab.io.processes import PipedChild, kill_group
@@ -20,6 +22,7 @@ __tracebackhide__ = is_expected
 
 HVLAB = (sys.executable, "-m", "lab")
 BATCH = (*HVLAB, "batch", "--json")
+WARNING_PREFIX = "warning: "
 
 T = TypeVar("T")
 
@@ -180,4 +183,6 @@ def _send_command(process: PipedChild, command: str) -> tuple[int, Any]:
                     return code, answer
         except ValueError:
             last_output = line.strip() or last_output  # a warning, or the last line of a traceback
+            if line.startswith(WARNING_PREFIX):
+                warn(WARNING, last_output.removeprefix(WARNING_PREFIX))
     raise Inconclusive(f"hvlab exited without a reply: {last_output}")

@@ -6,18 +6,22 @@ import pytest
 
 from agent.guests.checksummed_blocks import ENTRY
 from hvlab import Lab, Violated
-from hvlab.lab import _UNCHECKED
+from hvlab._notes import take_notes
+from hvlab._plugin_names import UNCHECKED
 from tests.live.faults.checked_labs import LEDGER, TOPOLOGY, works
 
 
 @pytest.fixture(autouse=True)
 def home(tmp_path, monkeypatch):
     monkeypatch.setenv("HVLAB_HOME", str(tmp_path / "home"))
-    _UNCHECKED.clear()
+
+
+def unchecked():
+    return [text for kind, text in take_notes() if kind == UNCHECKED]
 
 
 def unchecked_disks():
-    return [text for text in _UNCHECKED if text.startswith("I4")]
+    return [text for text in unchecked() if text.startswith("I4")]
 
 
 async def test_every_kind_of_disk_is_read_back():
@@ -31,7 +35,7 @@ async def test_every_kind_of_disk_is_read_back():
         await lab.run("vm", "stop", "huge")
         await lab.run("checkpoint", "delete", "layered", "second")
 
-    assert not _UNCHECKED
+    assert not unchecked()
 
 
 async def test_disks_are_read_back_without_a_leader_and_a_san():

@@ -1,0 +1,24 @@
+"""What a lab has to tell its user without raising an error."""
+
+import logging
+from collections import deque
+from collections.abc import Iterator
+
+_pending: deque[tuple[str, str]] = deque(maxlen=1000)
+
+
+def add_note(kind: str, text: str) -> None:
+    """Keep a note for pytest's summary. `_plugin_names` has the kinds."""
+    _pending.append((kind, text))
+
+
+def warn(kind: str, text: str) -> None:
+    """As `add_note`, and also log it, so that a program sees it without pytest."""
+    add_note(kind, text)
+    logging.getLogger("hvlab").warning("%s: %s", kind, text)
+
+
+def take_notes() -> Iterator[tuple[str, str]]:
+    """Yield the kind and the text of each note since the last call."""
+    while _pending:
+        yield _pending.popleft()

@@ -1,0 +1,105 @@
+"""Which labs a test has, and how a lab of the user's own fixture passes from test to test."""
+
+import contextlib
+import tempfile
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from pathlib import Path
+
+import pytest
+
+from hvlab.errors import LabError, Refused, Unreachable, is_expected
+from hvlab.lab import _OPEN_LABS, Lab
+
+__tracebackhide__ = is_expected
+
+
+@dataclass(slots=True)
+class _Use:
+    """How the tests so far have used one lab."""
+
+    fixture: str | None = None
+    """The fixture that opened it. That may give its tests another object than the lab."""
+
+    calls_before_test: int | None = None
+    """None during the test in which it was opened."""
+
+    healed_ids: list[int] = field(default_factory=list)
+    """The faults that ended with the last test. The cluster may not have settled since."""
+
+
+USES = pytest.StashKey[dict[Lab, _Use]]()
+FOLDERS = pytest.StashKey[pytest.TempPathFactory]()
+
+
+def _uses(config: pytest.Config) -> dict[Lab, _Use]:
+    """Return an entry for each open lab."""
+    known = config.stash.get(USES, {})
+    config.stash[USES] = {lab: known.get(lab) or _Use() for lab in _OPEN_LABS}
+    return config.stash[USES]
+
+
+def fixture_values(item: pytest.Item) -> list[Lab]:
+    """Return the labs that fixtures have passed to the test, whether or not they are open."""
+    values = (getattr(item, "funcargs", None) or {}).values()
+    return [value for value in values if isinstance(value, Lab)]
+
+
+def labs_of(item: pytest.Item) -> list[Lab]:
+    """Return the open labs that the test has got from a fixture, has opened, or has called."""
+    return [
+        lab
+        for lab, use in _uses(item.config).items()
+        if use.fixture in getattr(item, "fixturenames", ())
+        or lab in fixture_values(item)
+        or use.calls_before_test != lab._unawaited.count
+    ]
+
+
+def _own_labs_of(item: pytest.Item) -> Iterator[tuple[Lab, _Use]]:
+    """Leave out those of `lab` and `cluster`, which `_fixtures` prepares and cleans up."""
+    uses = _uses(item.config)
+    return ((lab, uses[lab]) for lab in labs_of(item) if not lab._is_of_plugin)
+
+
+def fault_ids_by_lab() -> dict[Lab, set[int]]:
+    return {lab: lab._faults.ids() for lab in _OPEN_LABS}
+
+
+def after_fixture(request: pytest.FixtureRequest, before: dict[Lab, set[int]]) -> None:
+    """Record the labs and faults that a fixture has added to `before`, from `fault_ids_by_lab`."""
+    for lab, use in _uses(request.config).items():
+        if request.scope != "function":
+            lab._faults.shared_ids |= lab._faults.ids() - before.get(lab, set())
+        if lab not in before and use.fixture is None:
+            use.fixture = request.fixturename
+            with contextlib.suppress(pytest.FixtureLookupError):  # -p no:tmpdir
+                request.config.stash[FOLDERS] = request.getfixturevalue("tmp_path_factory")
+
+
+def new_folder(config: pytest.Config, name: str) -> Path:
+    if folders := config.stash.get(FOLDERS, None):
+        return folders.mktemp(name)
+    return Path(tempfile.mkdtemp(prefix=f"{name}-"))
+
+
+def before_test(item: pytest.Item) -> None:
+    """Let the labs that earlier tests have used recover from the faults that ended with those."""
+    for lab, use in _uses(item.config).items():
+        use.calls_before_test = lab._unawaited.count
+    for lab, use in _own_labs_of(item):
+        ids = use.healed_ids
+        use.healed_ids = []
+        lab._faults.forget(ids)
+        with contextlib.suppress(Refused, Unreachable):  # the last test has stopped the lab
+            lab._heal_ids(ids)
+        lab._begin_check()
+
+
+def after_test(item: pytest.Item) -> None:
+    """Keep a test's armed faults from the next test, and check what happens until then."""
+    for lab, use in _own_labs_of(item):
+        use.healed_ids = lab._faults.end_test()
+        lab._transcripts.clear()
+        with contextlib.suppress(LabError):  # the next test tries again, and gets the error
+            lab._begin_check()
