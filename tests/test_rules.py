@@ -141,12 +141,16 @@ def forbidden_imports(module: Module) -> Iterator[str]:
 
 
 def checker_imports(module: Module) -> Iterator[str]:
-    """The record checker is independent of the code that it checks, and does no I/O."""
-    if not module.path.is_relative_to("lab/checker"):
+    """The record checker is independent of the code that it checks, and does no I/O.
+
+    The table of what faults may do counts as a part of it.
+    """
+    if not any(map(module.path.is_relative_to, ("lab/checker", "lab/faults/impact.py"))):
         return
     for name in sorted(imports(module)):
         if name.split(".")[0] in (MAY_IMPORT.keys() - {"lab"}) | IO_MODULES or (
-            name.startswith("lab.") and not name.startswith("lab.checker.")
+            name.startswith("lab.")
+            and not f"{name}.".startswith(("lab.checker.", "lab.faults.impact."))
         ):
             yield f"{module.path} must not import {name}"
 
@@ -411,6 +415,8 @@ INVALID_EXAMPLES: list[tuple[Rule, str, str]] = [
     (checker_imports, "lab/checker/copies.py", "from agent.vm.holds import may_run"),
     (checker_imports, "lab/checker/copies.py", "from lab.simulation import checker"),
     (checker_imports, "lab/checker/copies.py", "import time"),
+    (checker_imports, "lab/checker/copies.py", "from lab.faults import live"),
+    (checker_imports, "lab/faults/impact.py", "from lab.faults import live"),
     (imported_tests, "tests/test_a.py", "from tests.test_b import helper"),
     (build_dependent_names, "cli/io/shell.py", "import os\nos.memfd_create('request')"),
     (build_dependent_names, "lab/kill.py", "from signal import pidfd_send_signal"),

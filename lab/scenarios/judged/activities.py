@@ -10,24 +10,23 @@ from typing import Any
 from cli.errors import EXIT_OK, CliError, Inconclusive, UsageError, error_json
 from hvlab._paths import child_environment
 from hvlab.io.command import BATCH, Command, in_thread
+from lab.checker.causes import AFTERMATH_S, Activity, CommandError
 from lab.faults.active import ActiveFaults
 from lab.faults.armed import FAULT_ERRORS, ArmedFault
 from lab.faults.impact import SLOWS
-from lab.faults.live import LIVE_FAULTS, TargetKind
-from lab.faults.network import parse_groups
+from lab.faults.live import LIVE_FAULTS
 from lab.faults.options import parse_options, parse_trigger
 from lab.home import Home, LabRecord
 from lab.polling import Poll
 from lab.process.clock import STEADY_OFFSET_S, steady_time
-from lab.scenarios.judged.causes import AFTERMATH_S, Activity, CommandError
+from lab.recording.fault_impacts import Layout, fault_impact
+from lab.recording.faults import find_sides
+from lab.recording.requests import REFUSALS
 from lab.scenarios.judged.impacts import (
     COMMANDS_BY_VERB,
     UNDONE_BY,
-    Layout,
     commands_impact,
-    fault_impact,
 )
-from lab.scenarios.judged.verdicts import REFUSALS
 from lab.scenarios.live_commands import LAB_FOLDER, SINGLE_WORD_COMMANDS, InjectFault, RunCommands
 from protocol.error_codes import ErrorCode
 
@@ -160,14 +159,7 @@ class Activities:
 
     def _set_reach(self, activity: Activity, fault: InjectFault, victims: Sequence[str]) -> None:
         """Note the hosts or VMs that a fault has hit, and what it may do to them."""
-        peers = [str(fault.options["peer"])] if "peer" in fault.options else []
-        match LIVE_FAULTS[fault.name].target_kind:
-            case TargetKind.NETWORK:
-                victims = [str(fault.options["node"])] if "node" in fault.options else []
-            case TargetKind.GROUPS:
-                groups = sorted(parse_groups(self._lab, " ".join(victims)), key=len)
-                peers = groups.pop() if len(groups) > 1 else []
-                victims = [host for group in groups for host in group]
+        victims, peers = find_sides(self._lab, fault, victims)
         activity.names = frozenset(victims)
         activity.peers = frozenset(peers)
         activity.impact = fault_impact(fault, [*victims, *peers], self._layout)

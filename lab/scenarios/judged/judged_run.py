@@ -8,6 +8,7 @@ from collections.abc import Awaitable, Callable, Iterator, Sequence
 from dataclasses import replace
 
 from cli.errors import CliError
+from lab.checker.dependencies import find_dependencies
 from lab.checker.disruptions import Disruption, find_disruptions, find_unobserved
 from lab.checker.evidence import Evidence
 from lab.checker.record import Line, Record, Status, View
@@ -19,10 +20,9 @@ from lab.net.relay.client import request_relay
 from lab.polling import Poll
 from lab.process.clock import steady_time
 from lab.recording.clients import LiveClients
+from lab.recording.fault_impacts import Layout
 from lab.scenarios.judged import recovery
 from lab.scenarios.judged.activities import Activities
-from lab.scenarios.judged.dependencies import find_dependencies
-from lab.scenarios.judged.impacts import Layout
 from lab.scenarios.judged.live_state import health_problems, leader_following_client
 from lab.scenarios.judged.monitors import ApiMonitor, LoadMonitor
 from lab.scenarios.judged.result import NO_FAULT, UNHEALTHY, activity_evidence

@@ -8,15 +8,14 @@ from cli.errors import CliError
 from cli.io.client import Client
 from lab.cluster import Cluster
 from lab.deploy import worker_probe
-from lab.deploy.launch import ROLE_NUMBERS
 from lab.home import LabRecord
+from lab.recording.fault_impacts import Layout
+from lab.recording.faults import layout_of
 from lab.scenarios.conditions import StepReached
-from lab.scenarios.judged.impacts import Layout
 
 REQUEST_TIMEOUT_S = 1.0
 """Short, because the coordinator may be paused."""
 
-CLIENT_ROLE = ROLE_NUMBERS["ClusterAndClient"]
 OFF_STATES = ("Offline", "Failed")
 
 
@@ -25,16 +24,7 @@ def leader_following_client(lab: LabRecord) -> Client:
 
 
 async def fetch_layout(cluster: Cluster) -> Layout:
-    lab = cluster.lab
-    in_use = [network for network in await cluster.api.get("/networks") if network["role"]]
-    in_use.sort(key=lambda network: network["metric"])
-    return Layout(
-        coordinators=[coordinator.name for coordinator in lab.coordinators],
-        stores=[store.name for store in lab.stores],
-        cluster_networks=[network["name"] for network in in_use],
-        client_networks=[network["name"] for network in in_use if network["role"] == CLIENT_ROLE],
-        san_networks=list(lab.san.addresses) if lab.sans else [],
-    )
+    return layout_of(cluster.lab, await cluster.api.get("/networks"))
 
 
 async def fetch_step(cluster: Cluster) -> StepReached | None:

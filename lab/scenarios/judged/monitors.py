@@ -1,23 +1,15 @@
-"""Watches what the run record lacks: the machine's load, and the API as a client sees it."""
+"""Watches the machine's load, and the API as a client sees it."""
 
 import asyncio
 import contextlib
-import time
 
-import psutil
-
-from agent.validation.io.load import read_overload
 from cli.errors import CliError
 from cli.io.client import Client
 from hvlab.io.leader import leads
+from lab.checker.causes import Interval
 from lab.process.clock import steady_time
-from lab.scenarios.judged.causes import Interval
+from lab.recording.load import INTERVAL_S, LATE_MAX_S, sample_load
 from lab.scenarios.judged.verdicts import STAND_MAX_S
-
-INTERVAL_S = 0.25
-IDLE_MIN_S = INTERVAL_S / 5
-LATE_MAX_S = 1.0
-"""A timer that is this late shows that the machine stood still, whatever its load."""
 
 LOOK_BACK_S = 5.0
 """A lease that ends under load has its effects a little later."""
@@ -29,13 +21,8 @@ class LoadMonitor:
 
     async def run(self) -> None:
         while True:
-            began_s = time.monotonic()
-            idle_before_s = psutil.cpu_times().idle
-            await asyncio.sleep(INTERVAL_S)
-            late_s = time.monotonic() - began_s - INTERVAL_S
-            # The load average stays high for minutes after the processors have time again.
-            had_time = psutil.cpu_times().idle - idle_before_s > IDLE_MIN_S
-            self.add(steady_time(), "" if had_time else read_overload(), late_s=late_s)
+            overload, late_s = await sample_load()
+            self.add(steady_time(), overload, late_s=late_s)
 
     def add(self, at_s: float, overload: str, *, late_s: float) -> None:
         self._samples.append((at_s, overload, late_s))

@@ -7,29 +7,17 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
 from cli.errors import UsageError
+from lab.checker.causes import LEAD_S, Activity, Interval, find_causes, overlap
+from lab.checker.dependencies import Dependency
 from lab.checker.disruptions import Disruption
+from lab.checker.reach import excusing_windows
 from lab.checker.record import View
 from lab.faults.impact import Scope
-from lab.scenarios.judged.causes import LEAD_S, Activity, Interval, find_causes, overlap
-from lab.scenarios.judged.dependencies import Dependency, Role
+from lab.recording.requests import REFUSALS
 from protocol.error_codes import ErrorCode
 
 STAND_MAX_S = 3.0
 """The longest wait of a guest or a client that needs no cause."""
-
-FAILURE_CODES = (
-    ErrorCode.NODE_UNREACHABLE,
-    ErrorCode.SOURCE_UNREACHABLE,
-    ErrorCode.NODE_DOWN,
-    ErrorCode.NODE_QUARANTINED,
-    ErrorCode.TARGET_LEFT,
-    ErrorCode.DISK_NOT_REACHED,
-    ErrorCode.HOT_PLUG_FAILED,
-    ErrorCode.PARTLY_DONE,
-    ErrorCode.STORAGE_MOVE_FAILED,
-    ErrorCode.VHD_JOB_FAILED,
-)
-"""These have the status of a refusal, but say that something is down or that work has failed."""
 
 RIGHT_ANSWERS = (
     ErrorCode.AS_IT_WAS,
@@ -45,12 +33,7 @@ RIGHT_ANSWERS = (
 )
 """The refusals that a random request can get from a healthy cluster that does nothing else."""
 
-SERVER_ERRORS = 500
-REFUSALS = frozenset(code for code in ErrorCode if code.status < SERVER_ERRORS) - {*FAILURE_CODES}
 BUSY_CODES = frozenset(code for code in REFUSALS if code.clears_by_itself)
-
-STORAGE_CAUSES = ("storage", "vm-failed", "stop", "save", "suspend")
-"""How the cluster stops a guest whose volume has failed or is taken offline."""
 
 KIND_TEXTS = {
     "pause": "stood",
@@ -92,57 +75,22 @@ def find_problems(
     problems = [*_check_errors(activities), *_check_api(causes, api_outages)]
     stops = [each for each in disruptions if each.kind in ("pause", "restart")]
     for disruption in filter(_needs_cause, disruptions):
-        windows = _excusing_windows(disruption, causes, dependencies)
+        windows = excusing_windows(disruption, causes, dependencies)
         problems += _check_disruption(disruption, windows, stops)
     for reset in resets:
-        problems += _check_reset(reset, _excusing_windows(reset, causes, dependencies), stops)
+        problems += _check_reset(reset, excusing_windows(reset, causes, dependencies), stops)
     return sorted(problems, key=lambda problem: problem.during)
 
 
 def was_requested(restart: Disruption, activities: Sequence[Activity]) -> bool:
     requests = [activity for activity in activities if not activity.is_fault]
-    return bool(_excusing_windows(restart, requests, ()))
+    return bool(excusing_windows(restart, requests, ()))
 
 
 def _needs_cause(disruption: Disruption) -> bool:
     """A lease that ends shows that redundancy has failed, however soon it is renewed."""
     has_lost_lease = disruption.kind == "pause" and disruption.cause == "lease-expired"
     return disruption.kind == "restart" or has_lost_lease or disruption.length_s > STAND_MAX_S
-
-
-def _excusing_windows(
-    disruption: Disruption, causes: Iterable[Activity], dependencies: Iterable[Dependency]
-) -> list[Interval]:
-    """Return the times of the causes that could do this kind of harm to this VM."""
-    during = _interval(disruption)
-    needed = [
-        each for each in dependencies if each.vm == disruption.vm and overlap(each.during, during)
-    ]
-    return [
-        cause.window
-        for cause in causes
-        if overlap(cause.window, during) and _can_cause(cause, disruption, needed)
-    ]
-
-
-def _can_cause(cause: Activity, disruption: Disruption, needed: Sequence[Dependency]) -> bool:
-    def reaches(scope: Scope, *roles: Role) -> bool:
-        names = [each.name for each in needed if each.role in roles]
-        return cause.reaches(scope, [disruption.vm, disruption.node, *names])
-
-    impact = cause.impact
-    stalls = reaches(impact.stalls, Role.HOST, Role.STORAGE)
-    loses_disk = stalls and impact.fails_disks and disruption.cause in STORAGE_CAUSES
-    match disruption.kind:
-        case "disk-stall":
-            return stalls
-        case "client-outage":
-            return reaches(impact.disconnects, Role.HOST)
-        case "restart":
-            return loses_disk or reaches(impact.restarts, Role.HOST)
-        case "pause":
-            is_held_up = disruption.cause == "migration" and reaches(impact.delays, *Role)
-            return loses_disk or is_held_up or reaches(impact.pauses, Role.HOST)
 
 
 def _check_disruption(

@@ -7,7 +7,7 @@ from lab.chaos.live_actions import LIVE_FAULT_ACTIONS, Need
 from lab.chaos.shrinking import shrink_episodes
 from lab.faults.impact import SLOWS
 from lab.faults.live import LIVE_FAULTS
-from lab.scenarios.judged.impacts import Layout, fault_impact
+from lab.recording.fault_impacts import Layout, fault_impact
 from lab.scenarios.judged.result import ChaosResult
 from lab.scenarios.judged.schedule import join_episodes, split_episodes
 from lab.scenarios.live.lab import topology_for

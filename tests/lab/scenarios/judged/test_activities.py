@@ -1,6 +1,6 @@
 from lab.process.clock import steady_time
+from lab.recording.fault_impacts import Layout
 from lab.scenarios.judged.activities import Activities
-from lab.scenarios.judged.impacts import Layout
 from lab.scenarios.judged.verdicts import find_problems
 from lab.scenarios.live_commands import parse_live_command
 

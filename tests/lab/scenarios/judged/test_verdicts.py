@@ -4,11 +4,12 @@ from dataclasses import replace
 
 import pytest
 
+from lab.checker.causes import Activity, CommandError
+from lab.checker.dependencies import Dependency, Role, find_dependencies
 from lab.checker.disruptions import Disruption
 from lab.checker.record import Owner, Record, View
-from lab.scenarios.judged.causes import Activity, CommandError
-from lab.scenarios.judged.dependencies import Dependency, Role, find_dependencies
-from lab.scenarios.judged.impacts import Layout, commands_impact, fault_impact
+from lab.recording.fault_impacts import Layout, fault_impact
+from lab.scenarios.judged.impacts import commands_impact
 from lab.scenarios.judged.monitors import LoadMonitor
 from lab.scenarios.judged.verdicts import find_problems
 from lab.scenarios.live_commands import parse_live_command

@@ -5,8 +5,8 @@ import math
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 
+from lab.checker.causes import LEAD_S, Interval
 from lab.checker.record import Attempt, Owner, Record
-from lab.scenarios.judged.causes import LEAD_S, Interval
 
 
 class Role(enum.Enum):
