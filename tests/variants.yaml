@@ -118,6 +118,11 @@ tests/lab/rehearsal/live/test_command.py:
   - "!test_gap_removes_no_finding_of_a_strict_rehearsal[before]"
   - "!test_gap_removes_no_finding_of_a_strict_rehearsal[catch]"
 
-# The same example project, with another setting of PostgreSQL.
+# The same example project, with another setting of PostgreSQL, and with a replica.
 tests/live/manual/test_postgres_example.py:
   - "*[rows_are_lost_without_fsync]"
+
+# The VM switch applies these faults alike on both fabrics. `make test` checks its delays and rates in virtual time.
+tests/live/linux/test_linux_link_faults.py:
+  - "*[netns]"
+  - test_delay_and_rate_*

@@ -12,7 +12,7 @@ FaultName = Annotated[
 ]
 Peer = Annotated[
     str | None,
-    typer.Option("--peer", help="Only traffic to and from this host. Default: all hosts."),
+    typer.Option("--peer", help="Only traffic to and from this host or VM. Default: all."),
 ]
 DirectionOption = Annotated[
     str,

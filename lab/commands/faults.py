@@ -59,11 +59,12 @@ Target = Annotated[
     ),
 ]
 Node = Annotated[str, typer.Argument(metavar="NODE", help="Name of the node.")]
+NodeOrVm = Annotated[str, typer.Argument(metavar="NODE|VM", help="Name of the node or Linux VM.")]
 LinkTarget = Annotated[
     str,
     typer.Argument(
-        metavar="NODE|coordinator|san",
-        help="Host whose links are affected; san means the paths to the SAN.",
+        metavar="NODE|VM|coordinator|san",
+        help="Host or Linux VM whose links are affected; san means the paths to the SAN.",
     ),
 ]
 NodeOption = Annotated[
@@ -276,7 +277,7 @@ def _cut_host(
 @fault.command("isolate", epilog=examples("hvlab fault isolate node1"))
 @with_options(LINK_OPTIONS, ALIAS_TIMING_OPTIONS)
 def isolate_command(
-    target: Node, *, options: Options, name: LabName = None, as_json: Json = False
+    target: NodeOrVm, *, options: Options, name: LabName = None, as_json: Json = False
 ) -> None:
     """Drop all packets to and from a node until healed. Same as cut NODE."""
     _cut_host("isolate", target, options, name, as_json)
@@ -285,7 +286,7 @@ def isolate_command(
 @fault.command("drop-outbound", epilog=examples("hvlab fault drop-outbound node1"))
 @with_options(ONE_WAY_OPTIONS, ALIAS_TIMING_OPTIONS)
 def drop_outbound_command(
-    target: Node, *, options: Options, name: LabName = None, as_json: Json = False
+    target: NodeOrVm, *, options: Options, name: LabName = None, as_json: Json = False
 ) -> None:
     """Drop all packets that a node sends until healed. Same as cut --direction out."""
     _cut_host("drop-outbound", target, options, name, as_json)
@@ -294,7 +295,7 @@ def drop_outbound_command(
 @fault.command("drop-inbound", epilog=examples("hvlab fault drop-inbound node1"))
 @with_options(ONE_WAY_OPTIONS, ALIAS_TIMING_OPTIONS)
 def drop_inbound_command(
-    target: Node, *, options: Options, name: LabName = None, as_json: Json = False
+    target: NodeOrVm, *, options: Options, name: LabName = None, as_json: Json = False
 ) -> None:
     """Drop all packets sent to a node until healed. Same as cut --direction in."""
     _cut_host("drop-inbound", target, options, name, as_json)
@@ -443,7 +444,7 @@ def _timing(options: Options) -> Options:
 
 
 def _links_of(record: LabRecord, host: str, options: Options) -> "tuple[Cut, ...]":
-    """Return the host's links that the options select. An unknown host is a usage error."""
+    """Return the selected links of a host or VM. An unknown name is a usage error."""
     from lab.faults.live import create_fault  # deferred: slow to import
     from lab.faults.network import LinkFault
     from lab.faults.options import parse_options
@@ -453,6 +454,7 @@ def _links_of(record: LabRecord, host: str, options: Options) -> "tuple[Cut, ...
     parameters = parse_options(spelt_as_in_lab(record, options))
     links = create_fault(record, "cut", as_in_lab(record, host), **parameters)
     assert isinstance(links, LinkFault)
+    run(links.find_vms())
     return links.rules
 
 
@@ -470,7 +472,7 @@ def link_fault(
         _links_of(record, target, options)
     added = _add(record, fault_name, target, options, as_json)
     word = LINK_WORDS.get(fault_name, "cut")
-    cuts = cuts_as_data(records.cuts(record.state_dir))
+    cuts = cuts_as_data(records.all_cuts(record.state_dir))
     data = {"fault": word, "target": added["target"], "id": added["id"], "cuts": cuts}
     print_result(record, data, f"{LINK_RESULTS[word]}: {'; '.join(added['rules'])}.", as_json)
 
@@ -524,7 +526,7 @@ def _heal_within(
     had_fault, remaining = run(active.heal_within(scope))
     if not no_wait:
         run(wait_for_recovery(record, HEALED))
-    cuts = records.cuts(record.state_dir)
+    cuts = records.all_cuts(record.state_dir)
     is_san = scope.host == "san"
     if remaining:
         lines = [f"{'Partly' if had_fault else 'Not'} healed: {subject}."]

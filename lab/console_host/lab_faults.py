@@ -31,7 +31,7 @@ from lab.faults.storage import CutSan
 from lab.faults.wires import faults as links
 from lab.home import LabRecord, find_record
 from lab.net.fabric.layout import SUPERVISED
-from lab.net.netns.cuts import Cut
+from lab.net.netns.cuts import Cut, host_cuts
 from lab.process.procfs import is_running
 from lab.topology.san import SAN
 from protocol.units import exact_bit_rate
@@ -215,8 +215,13 @@ def _as_shown(lab: LabRecord, fault: ListedFault) -> ActiveFault:
             undo = f"hvlab fault restart {program}"
         case _:
             undo = f"hvlab fault heal --id {fault.id}"
-    changes = tuple(_link_change(effect) for effect in fault.effects if isinstance(effect, Cut))
+    changes = tuple(map(_link_change, _drawn_cuts(fault)))
     return ActiveFault(str(fault.id), target, description, (undo,), links=changes)
+
+
+def _drawn_cuts(fault: ListedFault) -> tuple[Cut, ...]:
+    """The picture has no links of VMs."""
+    return host_cuts(effect for effect in fault.effects if isinstance(effect, Cut))
 
 
 def _link_change(cut: Cut) -> LinkChange:
@@ -240,7 +245,7 @@ def _as_entry(lab: LabRecord, change: Mapping[str, Any]) -> Entry:
 
 def _summarize(lab: LabRecord, fault: ListedFault) -> tuple[Target, str]:
     """Return where a fault is drawn, and its effect in words or else its command."""
-    cuts = [effect for effect in fault.effects if isinstance(effect, Cut)]
+    cuts = _drawn_cuts(fault)
     paths = [effect for effect in fault.effects if isinstance(effect, SanPathCut)]
     # A held fault, such as a flapping link, changes its effects, so its command describes it.
     steady_effects = [] if fault.holder else fault.effects

@@ -21,15 +21,18 @@ from lab.faults.effects import BlockedFile, Killed
 from lab.faults.interface import Fault
 from lab.faults.listing import Options
 from lab.faults.live import LIVE_FAULTS, RELAY, TargetKind, create_fault
+from lab.faults.network import LinkFault
 from lab.faults.operations import CallFault, OperationFault
 from lab.faults.options import OPTION_NAMES
 from lab.faults.roles import ROLES, is_role, resolve_targets
 from lab.faults.triggers import STEPS, Matches, Trigger, on_trigger
+from lab.faults.vm_targets import fetch_vm_addresses
 from lab.faults.wires.faults import check_has_links
 from lab.home import LabRecord, read_record
 from lab.net.fabric.layout import SUPERVISED
 from lab.polling import Poll
 from protocol.io.clock import boottime
+from protocol.naming import resolve
 from protocol.units import plural
 
 WATCH_INTERVAL_S = 0.2
@@ -135,6 +138,10 @@ class ArmedFault:
             return ((await api.vm(target))["name"],)
         if not self._row.role and any(program.name == target for program in lab.programs):
             return (target,)  # also a lone coordinator, which does not lead while it is paused
+        if isinstance(self._sample, LinkFault) and not is_role(target):
+            vms = await fetch_vm_addresses(lab, [target])
+            if vms:
+                return (resolve(target, vms),)
         victims = await resolve_targets(lab, target, api, self._random)
         return (",".join(victims),) if kind is TargetKind.GROUPS else victims
 
@@ -147,6 +154,8 @@ class ArmedFault:
         victims = await self._find_victims(lab, hit)
         faults = [create_fault(lab, self.name, victim, **parameters) for victim in victims]
         for fault in faults:
+            if isinstance(fault, LinkFault):
+                await fault.find_vms()
             fault.check()
         return faults
 

@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from lab.net.netns.cuts import Cut, with_cut
+from lab.net.netns.cuts import Cut, VmCut, with_cut
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,6 +72,7 @@ Effect = (
     | Starved
     | ClockRate
     | Cut
+    | VmCut
     | SanPathCut
     | SanDelay
     | WitnessOffline

@@ -13,7 +13,7 @@ from lab.errors import LabError
 from lab.faults.effects import BlockedFile, Effect, SanDelay, SanPathCut, WitnessOffline
 from lab.faults.observing import ask_san
 from lab.home import LabRecord
-from lab.net.netns.cuts import Cut
+from lab.net.netns.cuts import Cut, host_cuts
 from lab.process.procfs import is_running
 
 
@@ -34,13 +34,15 @@ def has_hit_locally(lab: LabRecord, effect: Effect) -> bool:
 
 
 async def counted_hits(lab: LabRecord, effects: Collection[Effect]) -> set[Effect]:
-    """Return effects that the kernel, the relay or the SAN has seen traffic meet."""
+    """Return effects that the kernel, the relay, the VM switch or the SAN has seen traffic meet."""
     hits: set[Effect] = set()
     if cuts := [effect for effect in effects if isinstance(effect, Cut)]:
-        from lab.faults.wires.faults import matched_flows  # deferred: slow to import
+        from lab.faults.wires.faults import hits_on_frames, matched_flows  # deferred: slow
 
         with contextlib.suppress(LabError, CliError, OSError):  # the fault must still be healable
-            flows = await asyncio.to_thread(matched_flows, lab)
+            hits.update(await asyncio.to_thread(hits_on_frames, lab))
+        with contextlib.suppress(LabError, CliError, OSError):
+            flows = await asyncio.to_thread(matched_flows, lab) if host_cuts(cuts) else set()
             hits.update(cut for cut in cuts if not flows.isdisjoint(cut.flows.values()))
     on_san = [effect for effect in effects if isinstance(effect, SanDelay | SanPathCut)]
     if on_san and (reply := await ask_san(lab, "hits")):

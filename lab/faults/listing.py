@@ -14,7 +14,7 @@ from lab.faults.effects import (
     Starved,
     in_force,
 )
-from lab.net.netns.cuts import Cut
+from lab.net.netns.cuts import Cut, VmCut
 from lab.process.procfs import Process
 
 HISTORY_MAX = 200
@@ -197,6 +197,8 @@ def _cause_of(effect: Effect) -> tuple[str, str, Options]:
         case Cut():
             names = {"rate": "limit-bandwidth", "delay": "delay"}
             name = names.get(effect.slowdown, "cut" if effect.share >= 1 else "packet-loss")
+            if isinstance(effect, VmCut):
+                return name, effect.vm, {"peer": effect.peer_vm} if effect.peer else {}
             return name, effect.host, {"network": effect.network}
         case SanPathCut(node, network):
             return "cut-san", node, {"network": network}

@@ -1,10 +1,10 @@
-"""Live faults that drop, delay or limit the packets between hosts."""
+"""Live faults that drop, delay or limit the packets between hosts, or between Linux VMs."""
 
 import asyncio
 import itertools
 import re
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
 from functools import cached_property
 
 from cli.errors import Inconclusive, UsageError
@@ -12,10 +12,11 @@ from lab.errors import LabError
 from lab.faults.effects import Effect
 from lab.faults.interface import Fault, FaultList
 from lab.faults.storage import CutSan
+from lab.faults.vm_targets import fetch_vm_addresses
 from lab.faults.wires import faults as network_faults
 from lab.home import LabRecord
 from lab.net.netns import records
-from lab.net.netns.cuts import Cut
+from lab.net.netns.cuts import Cut, VmCut
 from lab.topology.marked_yaml import did_you_mean
 from protocol.naming import resolve
 
@@ -42,6 +43,16 @@ class LinkFault(Fault):
     fraction: float = 1.0
     rate_bytes_per_s: int = 0
     delay_s: float = 0.0
+    vm_addresses: Mapping[str, str] = field(default_factory=dict, init=False)
+    """Those of all Linux VMs by name, if `find_vms` has found that the fault names VMs."""
+
+    async def find_vms(self) -> None:
+        """Look up the names that are not those of hosts. Call it before `rules` is read."""
+        names = [name for name in (*self._targets(), self.peer) if name]
+        self.vm_addresses = await fetch_vm_addresses(self.lab, names)
+
+    def _targets(self) -> Sequence[str]:
+        return [self.victim]
 
     def links(self) -> Sequence[Link]:
         if self.victim:
@@ -58,6 +69,9 @@ class LinkFault(Fault):
         """The rules for each link and network. Raises LabError if the lab has no such link."""
         cuts: tuple[Cut, ...] = ()
         for host, peer in self.links():
+            if self.vm_addresses:
+                cuts += (self._vm_cut(host, peer or ""),)
+                continue
             cuts += network_faults.build_cuts(
                 self.lab,
                 host,
@@ -72,6 +86,26 @@ class LinkFault(Fault):
             return cuts
         return network_faults.build_slowdowns(self.lab, cuts, self.rate_bytes_per_s, self.delay_s)
 
+    def _vm_cut(self, vm: str, peer: str) -> VmCut:
+        if self.network or self.traffic_class:
+            raise UsageError(
+                "a fault of a VM applies to all of its adapters: leave out --network and --class, "
+                "and narrow it with --peer or --port"
+            )
+        vm = resolve(vm, self.vm_addresses)
+        peer = resolve(peer, self.vm_addresses)
+        if vm == peer:
+            raise LabError(f"{vm} has no link to itself: name another VM, or omit --peer")
+        return VmCut(
+            host=self.vm_addresses[vm],
+            vm=vm,
+            peer=self.vm_addresses[peer] if peer else "",
+            peer_vm=peer,
+            way=network_faults.parse_direction(self.direction),
+            port=self.port or 0,
+            share=self.fraction,
+        )
+
     def check(self) -> None:
         network_faults.check_applicable(self.lab, self.rules)
 
@@ -82,9 +116,9 @@ class LinkFault(Fault):
         await asyncio.to_thread(network_faults.cut, self.lab, self.rules)
 
     async def verify(self) -> str:
-        if not set(self.rules) <= set(records.cuts(self.lab.state_dir)):
+        if not set(self.rules) <= set(records.all_cuts(self.lab.state_dir)):
             raise Inconclusive(f"the link rules of {self.victim} were changed during the fault")
-        networks = dict.fromkeys(cut.network for cut in self.rules)
+        networks = dict.fromkeys(cut.network or "the VM switch" for cut in self.rules)
         kinds = dict.fromkeys(cut.slowdown or "drop" for cut in self.rules)
         evidence = f"{' and '.join(kinds)} rules were in place on {', '.join(networks)}"
         return "; ".join([evidence, *network_faults.rate_warnings(self.lab, self.rules)])
@@ -97,15 +131,27 @@ def parse_groups(lab: LabRecord, text: str) -> list[list[str]]:
 
 
 class Partition(LinkFault):
-    """Cut the links between groups, as in `a,b c,d`. A single group is cut off from other nodes.
+    """Cut the links between groups, as in `a,b c,d`. Whoever is in no group reaches all of them.
 
-    A host that is in no group reaches all of them.
+    A single group is cut off from the other nodes, or from the other Linux VMs.
     """
 
+    def _targets(self) -> Sequence[str]:
+        return list(itertools.chain(*parse_groups(self.lab, self.victim)))
+
     def links(self) -> Sequence[Link]:
-        groups = parse_groups(self.lab, self.victim)
+        groups = [
+            [resolve(name, self.vm_addresses) for name in group]
+            for group in parse_groups(self.lab, self.victim)
+        ]
         if len(groups) == 1:
-            groups.append([node.name for node in self.lab.nodes if node.name not in groups[0]])
+            everybody = list(self.vm_addresses) or [node.name for node in self.lab.nodes]
+            groups.append([name for name in everybody if name not in groups[0]])
+            if self.vm_addresses and not groups[1]:
+                raise UsageError(
+                    f"there is no other Linux VM to separate from {self.victim}: name two groups, "
+                    "or use isolate to cut a VM off from its clients"
+                )
         hosts = list(itertools.chain(*groups))
         if not groups or not all(groups) or not all(hosts) or len(set(hosts)) < len(hosts):
             raise UsageError(

@@ -10,10 +10,10 @@ from lab.faults import san_admin, witness_folders
 from lab.faults.effects import Effect, Killed, Paused, SanDelay, SanPathCut, WitnessOffline
 from lab.home import LabRecord, ProgramRecord
 from lab.net.netns import records
-from lab.net.netns.cuts import Cut
+from lab.net.netns.cuts import Cut, VmCut
 from lab.process.procfs import is_frozen, is_running, stat
 
-LOCAL_KINDS = (Killed, Paused, Cut, WitnessOffline)
+LOCAL_KINDS = (Killed, Paused, Cut, VmCut, WitnessOffline)
 SAN_KINDS = (SanPathCut, SanDelay)
 SAN_TIMEOUT_S = 1.0
 
@@ -25,7 +25,7 @@ def local_effects(lab: LabRecord) -> Iterator[Effect]:
             yield Killed(program.name)
         elif _is_paused(program):
             yield Paused(program.name)
-    yield from records.cuts(lab.state_dir)
+    yield from records.all_cuts(lab.state_dir)
     if witness_folders.offline(lab.state_dir):
         yield WitnessOffline()
 

@@ -1,10 +1,12 @@
 """Link faults for `hvlab fault cut`, `packet-loss`, `slow` and `heal`.
 
 They are applied as kernel rules on the netns and container fabrics, and in the relay on loopback.
+The VM switch applies them to the frames of Linux guests.
 """
 
 import itertools
 import json
+import os
 from collections.abc import Callable
 from dataclasses import asdict, replace
 from pathlib import Path
@@ -15,12 +17,14 @@ from lab.home import Home, LabRecord, locked
 from lab.net.fabric.layout import DEFAULT_PORTS, SUPERVISED
 from lab.net.netns import records
 from lab.net.netns import relayed as detours
-from lab.net.netns.cuts import Cut, Direction, with_cut
+from lab.net.netns.cuts import Cut, Direction, host_cuts, with_cut
 from lab.net.netns.plan import hosts
 from lab.net.netns.shaping import RATE_MIN
 from lab.net.relay.client import request_relay
 from lab.net.relay.faults import Fault, classes_of, dump, faults_of
 from lab.net.relay.plan import RATE_BYTES_PER_S_MAX, Listener, load
+from lab.net.vmswitch import control
+from lab.net.vmswitch.config import container_folder
 from lab.topology.marked_yaml import did_you_mean
 from lab.topology.networks import CLASSES, hosts_on
 from lab.topology.topology import load_topology
@@ -36,6 +40,12 @@ def check_has_links(record: LabRecord) -> None:
             f"links of lab {record.name!r} cannot be cut or slowed: start it with hvlab up "
             f"--relay, or with --fabric {NETNS}"
         )
+
+
+def parse_direction(way: str) -> Direction:
+    if way not in DIRECTIONS:
+        raise LabError(f"invalid direction {way!r}: {did_you_mean(way, DIRECTIONS)}")
+    return "out" if way == "out" else "in" if way == "in" else "both"
 
 
 def build_cuts(
@@ -65,8 +75,7 @@ def build_cuts(
         raise LabError(f"unknown network {network!r}: {did_you_mean(network, topology.networks)}")
     if kind is not None and kind not in CLASSES:
         raise LabError(f"unknown traffic class {kind!r}: {did_you_mean(kind, CLASSES)}")
-    if way not in DIRECTIONS:
-        raise LabError(f"invalid direction {way!r}: {did_you_mean(way, DIRECTIONS)}")
+    direction = parse_direction(way)
     networks = [
         net
         for net in (topology.networks if network is None else (network,))
@@ -75,13 +84,12 @@ def build_cuts(
     if not networks:
         others = f" in common with {peer}" if peer else ""
         raise LabError(f"{host} has no matching network{others}: there is nothing to cut")
-    chosen: Direction = "out" if way == "out" else "in" if way == "in" else "both"
     return tuple(
         Cut(
             host=host,
             network=net,
             peer=peer or "",
-            way=chosen,
+            way=direction,
             kind=kind or "",
             port=port or 0,
             share=share,
@@ -96,7 +104,7 @@ def build_slowdowns(
     """Return faults that limit the rate of these links, add a delay, or both, as separate
     faults.
     """
-    if _has_rules(record) and 0 < rate_bytes_per_s < RATE_MIN:
+    if _has_rules(record) and host_cuts(where) and 0 < rate_bytes_per_s < RATE_MIN:
         raise LabError(
             f"{exact_bit_rate(rate_bytes_per_s)} is below the minimum rate of this fabric: "
             f"choose at least {exact_bit_rate(RATE_MIN)}"
@@ -107,7 +115,7 @@ def build_slowdowns(
 
 def rate_warnings(record: LabRecord, cuts: tuple[Cut, ...]) -> list[str]:
     """Return a warning if the relay has to enforce a rate that it may not reach."""
-    relayed = [cut for cut in cuts if not _has_rules(record) or detours.is_relayed(cut)]
+    relayed = [cut for cut in host_cuts(cuts) if not _has_rules(record) or detours.is_relayed(cut)]
     if all(cut.rate_bytes_per_s <= RATE_BYTES_PER_S_MAX for cut in relayed):
         return []
     highest = exact_bit_rate(RATE_BYTES_PER_S_MAX)
@@ -165,6 +173,16 @@ def matched_flows(record: LabRecord) -> set[str]:
     return set(itertools.compress(flows, counts))
 
 
+def hits_on_frames(record: LabRecord) -> set[Cut]:
+    """Return the cuts that have dropped or delayed a guest's frame since the rules last changed."""
+    return control.read_hits(_switch_folder(record))
+
+
+def _switch_folder(record: LabRecord) -> Path:
+    in_container = container_folder(os.environ) if record.fabric == SUPERVISED else None
+    return in_container or record.state_dir
+
+
 def _has_rules(record: LabRecord) -> bool:
     """Return whether the fabric can drop packets with kernel rules."""
     return record.fabric in (NETNS, SUPERVISED)
@@ -173,8 +191,11 @@ def _has_rules(record: LabRecord) -> bool:
 def check_applicable(record: LabRecord, cuts: tuple[Cut, ...]) -> None:
     """Raise LabError unless all cuts can be applied.
 
-    On loopback, only relayed traffic can be affected.
+    On loopback, only relayed traffic can be affected. The cuts of VMs need nothing of the fabric.
     """
+    cuts = host_cuts(cuts)
+    if not cuts:
+        return
     if record.fabric == SUPERVISED and any(map(detours.is_relayed, cuts)):
         raise LabError(
             "a delay, or a rate for one peer, needs the relay, which traffic between containers "
@@ -201,24 +222,25 @@ def _update_cuts(
     record: LabRecord, change: Callable[[tuple[Cut, ...]], tuple[Cut, ...]]
 ) -> tuple[Cut, ...]:
     with locked(_lock_path(record)):
-        before = records.cuts(record.state_dir)
+        before = records.all_cuts(record.state_dir)
         after = change(before)
-        if record.fabric == NETNS:
-            from lab.faults.wires.rewiring import (
-                rewire,  # imported late: it loads the netlink library
-            )
-
-            rewire(record, before, after)
-        elif record.fabric == SUPERVISED:
-            shared_folder.rewire(record, before, after)
-        else:
-            _set_in_relay(record, after)
+        _set_in_fabric(record, host_cuts(before), host_cuts(after))
         records.write_cuts(record.state_dir, after)
+        control.reload_cuts(_switch_folder(record))
     return after
 
 
-def _set_in_relay(record: LabRecord, cuts: tuple[Cut, ...]) -> None:
-    request_relay(record, {"do": "hurt", "faults": dump(link_faults(record, cuts))})
+def _set_in_fabric(record: LabRecord, before: tuple[Cut, ...], after: tuple[Cut, ...]) -> None:
+    if not before and not after:
+        return  # only VMs have faults, and the lab may have no relay
+    if record.fabric == NETNS:
+        from lab.faults.wires.rewiring import rewire  # deferred: it loads the netlink library
+
+        rewire(record, before, after)
+    elif record.fabric == SUPERVISED:
+        shared_folder.rewire(record, before, after)
+    else:
+        request_relay(record, {"do": "hurt", "faults": dump(link_faults(record, after))})
 
 
 def link_faults(record: LabRecord, cuts: tuple[Cut, ...]) -> list[Fault]:

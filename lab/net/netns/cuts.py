@@ -58,9 +58,9 @@ class Cut:
             if self.way in ("both", way)
         }
 
-    @classmethod
-    def from_dict(cls, data: dict[str, Any]) -> "Cut":
-        return cls(**data)
+    @staticmethod
+    def from_dict(data: dict[str, Any]) -> "Cut":
+        return VmCut(**data) if "vm" in data else Cut(**data)
 
     def covers(self, other: "Cut") -> bool:
         """Return whether this matches all traffic of `other`, a cut of the same host."""
@@ -93,6 +93,23 @@ class Cut:
             and agree(self.port, seen.port)
             for seen in (other, other.from_peer())
         )
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class VmCut(Cut):
+    """A cut of all adapters of a Linux VM. The VM switch applies it, and no fabric sees it.
+
+    `host` and `peer` are the addresses of VMs, which a migration or a rename does not change.
+    """
+
+    network: str = ""
+    vm: str = field(compare=False)
+    peer_vm: str = field(default="", compare=False)
+    """The names, for people."""
+
+
+def host_cuts(cuts: Iterable[Cut]) -> tuple[Cut, ...]:
+    return tuple(cut for cut in cuts if not isinstance(cut, VmCut))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -189,5 +206,8 @@ def describe_cut(cut: Cut) -> str:
     share = "" if cut.share >= 1.0 else f", {cut.share * 100:g}% of packets"
     rate = f", limited to {exact_bit_rate(cut.rate_bytes_per_s)}" if cut.rate_bytes_per_s else ""
     delay = f", delayed by {cut.delay_s * 1000:g} ms" if cut.delay_s else ""
-    where = f"{cut.host} {direction} {cut.peer or 'all hosts'} on {cut.network}"
+    if isinstance(cut, VmCut):
+        where = f"{cut.vm} {direction} {cut.peer_vm or 'all VMs and clients'}"
+    else:
+        where = f"{cut.host} {direction} {cut.peer or 'all hosts'} on {cut.network}"
     return f"{where}{scope}{share}{rate}{delay}"

@@ -16,7 +16,7 @@ from pathlib import Path
 
 from agent.network.io.carrier import write_no_carrier
 from lab.home import Home
-from lab.net.netns.cuts import Cut
+from lab.net.netns.cuts import Cut, host_cuts
 from lab.net.netns.naming import Names
 
 MARK_DIGITS = 12
@@ -74,6 +74,12 @@ def find_by_lab(home: Home, lab: str) -> Allocation | None:
 
 
 def cuts(state_dir: Path) -> tuple[Cut, ...]:
+    """Return the active link faults of hosts."""
+    return host_cuts(all_cuts(state_dir))
+
+
+def all_cuts(state_dir: Path) -> tuple[Cut, ...]:
+    """Return the active link faults of hosts and of VMs."""
     with contextlib.suppress(FileNotFoundError):
         text = (state_dir / "cuts.json").read_text(encoding="utf-8")
         return tuple(Cut.from_dict(data) for data in json.loads(text))

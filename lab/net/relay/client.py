@@ -2,6 +2,7 @@
 
 import json
 import socket
+from pathlib import Path
 from typing import Any
 
 from cli.errors import Inconclusive
@@ -12,19 +13,24 @@ from protocol.io.unix_path import short_path
 REPLY_TIMEOUT_S = 5.0
 
 
+def exchange_line(control: Path, request: dict[str, Any]) -> bytes:
+    """Send a request to a UNIX socket, and return the line of its reply. Raises OSError."""
+    with socket.socket(socket.AF_UNIX) as sock:
+        sock.settimeout(REPLY_TIMEOUT_S)
+        with short_path(control) as path:
+            sock.connect(path)
+        sock.sendall(json.dumps(request).encode() + b"\n")
+        with sock.makefile("rb") as lines:
+            return lines.readline()
+
+
 def request_relay(record: LabRecord, request: dict[str, Any]) -> dict[str, Any]:
     """Send a request and return the reply.
 
     Raises LabError if the relay rejects it or is not running, and Inconclusive on timeout.
     """
     try:
-        with socket.socket(socket.AF_UNIX) as sock:
-            sock.settimeout(REPLY_TIMEOUT_S)
-            with short_path(record.relay_socket) as path:
-                sock.connect(path)
-            sock.sendall(json.dumps(request).encode() + b"\n")
-            with sock.makefile("rb") as lines:
-                line = lines.readline()
+        line = exchange_line(record.relay_socket, request)
     except TimeoutError:
         raise Inconclusive(f"the relay did not reply within {REPLY_TIMEOUT_S:g} s") from None
     except OSError as exc:

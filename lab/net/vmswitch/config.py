@@ -44,6 +44,11 @@ def socket_path(folder: Path) -> Path:
     return folder / f"{NAME}.sock"
 
 
+def control_path(folder: Path) -> Path:
+    """Return the UNIX socket for requests about link faults."""
+    return folder / f"{NAME}.control.sock"
+
+
 def write_networks(folder: Path, networks: Iterable[GuestNetwork]) -> None:
     text = json.dumps([asdict(network) for network in networks])
     (folder / f"{NAME}.json").write_text(text, encoding="utf-8")

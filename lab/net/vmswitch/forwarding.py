@@ -1,13 +1,16 @@
 """Decides which of a guest's Ethernet frames the VM switch forwards."""
 
 import struct
-from ipaddress import IPv4Network
+from ipaddress import IPv4Address, IPv4Network
 
 IPV4, ARP = b"\x08\x00", b"\x08\x06"
 BROADCAST = b"\xff" * 6
 ETHERNET_BYTES = 14
 _IP_DESTINATION = struct.Struct(">30xI")
 _TCP, _SYN, _RST_ACK = 6, 0x02, 0x14
+_UDP = 17
+_FRAGMENT_OFFSET_MASK = 0x1FFF
+_ARP_TARGET = slice(38, 42)
 _IP_HEADER, _TCP_HEADER = struct.Struct(">BxH4xBBH8s"), struct.Struct(">HH4xIBB2xH2x")
 
 
@@ -30,6 +33,27 @@ def _tcp_offset(frame: bytes) -> int:
 
 def source_port(syn: bytes) -> int:
     return int.from_bytes(syn[_tcp_offset(syn) :][:2])
+
+
+def transport_ports(frame: bytes) -> tuple[int, ...]:
+    """Return the source and destination ports, if the frame has a TCP or UDP header."""
+    if len(frame) < _IP_DESTINATION.size or frame[12:14] != IPV4 or frame[23] not in (_TCP, _UDP):
+        return ()
+    is_later_fragment = int.from_bytes(frame[20:22]) & _FRAGMENT_OFFSET_MASK
+    offset = _tcp_offset(frame)
+    if is_later_fragment or len(frame) < offset + 4:
+        return ()
+    return struct.unpack_from(">HH", frame, offset)
+
+
+def concerns(frame: bytes, address: IPv4Address | None) -> bool:
+    """Return whether a frame matters to its receiver, whose `address` may be unknown.
+
+    An ARP request for another address does not, nor do the IPv6 announcements of an idle guest.
+    """
+    if not is_group(frame[:6]) or frame[12:14] == IPV4:
+        return True
+    return frame[12:14] == ARP and (address is None or frame[_ARP_TARGET] == address.packed)
 
 
 def refusal_of(syn: bytes) -> bytes:

@@ -10,8 +10,10 @@ from ipaddress import IPv4Address, IPv4Interface, IPv4Network
 
 from lab.net.vmswitch import dhcp, dns
 from lab.net.vmswitch.config import GuestNetwork
-from lab.net.vmswitch.forwarding import ARP, ETHERNET_BYTES, IPV4, is_group, may_forward
+from lab.net.vmswitch.faults import CLIENTS, Station, Transit
+from lab.net.vmswitch.forwarding import ARP, ETHERNET_BYTES, IPV4, concerns, is_group, may_forward
 from lab.net.vmswitch.io.bridge import open_bridge_port
+from lab.net.vmswitch.io.faults import FaultDriver
 from lab.net.vmswitch.io.gateway import GUEST_SUBNET, Gateway
 from lab.net.vmswitch.io.links import GuestPort
 from lab.net.vmswitch.vlans import UNTAGGED_PORT, VlanPort
@@ -19,7 +21,14 @@ from protocol.errors import BadFrame
 from protocol.guest_ports import Forward
 from protocol.vm_settings.adapter_list import LEGACY_MAX, SYNTHETIC_MAX
 from protocol.vm_settings.adapters import parse_mac
-from protocol.vm_switch import PAYLOAD_BYTES_MAX, Attach, guest_address, host_label, mac_address
+from protocol.vm_switch import (
+    PAYLOAD_BYTES_MAX,
+    Attach,
+    Plug,
+    guest_address,
+    host_label,
+    mac_address,
+)
 
 IDLE_TIMEOUT_S = 60.0
 """A gateway ends, and with it its clients' connections, when its VM has no worker for this long."""
@@ -61,6 +70,8 @@ class AdapterPort(GuestPort):
         self.mac, self.vlans = b"", UNTAGGED_PORT
         self._segment, self._address, self._has_address = segment, address, index == 0
         self._name = ""
+        self._station = Station(address, node="")
+        self._guest_address = guest_address(address) if self._has_address else None
         self._forwards: tuple[Forward, ...] = ()
         self._gateway: tuple[Gateway, Uplink] | None = None
         self._idle_since: float | None = None
@@ -68,6 +79,7 @@ class AdapterPort(GuestPort):
     def on_attached(self, attach: Attach) -> None:
         log.info("%r attached on %r at epoch %d", attach.vm, attach.node, attach.epoch)
         self._name, plug, known_mac = attach.vm, attach.plug, self.mac
+        self._station = Station(self._address, attach.node)
         try:
             self.vlans = VlanPort(plug.vlan)
             self.mac = (
@@ -108,7 +120,15 @@ class AdapterPort(GuestPort):
         uplink = segment.uplink if self._gateway is None else self._gateway[1]
         # A foreign source address would divert the traffic of one of the lab's hosts.
         if is_for_others and is_with_clients and source == self.mac and uplink is not None:
+            self._send_to_clients(frame, uplink)
+
+    def _send_to_clients(self, frame: bytes, uplink: Uplink) -> None:
+        faults = self._segment.faults
+        if faults.is_clean:
             uplink.send(frame)
+        else:
+            arrive = partial(uplink.send, frame)
+            faults.send(Transit(frame=frame, sender=self._station, receiver=CLIENTS, arrive=arrive))
 
     def receive(self, frame: bytes, sender: "AdapterPort | None" = None, vlan: int = 0) -> bool:
         """Deliver a frame of another guest or of the clients, if it may pass. Return whether."""
@@ -118,15 +138,43 @@ class AdapterPort(GuestPort):
         )
         if sender is self or not plug.is_connected or plug.segment != segment:
             return False
-        if (emitted := self.vlans.emit(vlan, frame, source)) is not None:
+        emitted = self.vlans.emit(vlan, frame, source)
+        if emitted is None:
+            return False
+        if self._segment.faults.is_clean:
             self.deliver([emitted])
-        return emitted is not None
+        else:
+            self._deliver_through_faults(frame, emitted, sender._station if sender else CLIENTS)
+        return True
+
+    def _deliver_through_faults(self, frame: bytes, emitted: bytes, sender: Station) -> None:
+        """The faults see `frame`. The guest gets `emitted`, which may have a VLAN tag."""
+        plug = self.port.plug
+        transit = Transit(
+            frame=frame,
+            sender=sender,
+            receiver=self._station,
+            arrive=partial(self._deliver_unless_replugged, emitted, plug),
+            network=plug.segment.removeprefix("network/") or self._segment.name,
+            tunnel_network=self._segment.name,
+            is_evidence=self.link_count > 0 and concerns(frame, self._guest_address),
+        )
+        self._segment.faults.send(transit)
+
+    def _deliver_unless_replugged(self, frame: bytes, plug: Plug) -> None:
+        if self.port.plug == plug:
+            self.deliver([frame])
 
     def _from_gateway(self, gateway: Gateway, frames: list[bytes]) -> None:
         plug = self.port.plug
         screened = gateway.screen(frames)
-        if plug.is_connected and not (plug.segment or plug.vlan.id):
+        if not plug.is_connected or plug.segment or plug.vlan.id:
+            return
+        if self._segment.faults.is_clean:
             self.deliver(screened)
+        else:
+            for frame in screened:
+                self._deliver_through_faults(frame, frame, CLIENTS)
 
     def deliver(self, frames: list[bytes]) -> None:
         for frame in frames:
@@ -167,7 +215,11 @@ class AdapterPort(GuestPort):
 class Segment:
     """Switches frames between the guests of one network and their uplink."""
 
-    def __init__(self, network: GuestNetwork, authorized_key: Callable[[], str]) -> None:
+    def __init__(
+        self, network: GuestNetwork, authorized_key: Callable[[], str], faults: FaultDriver
+    ) -> None:
+        self.name = network.name
+        self.faults = faults
         self._network, self._authorized_key = network, authorized_key
         self._subnet = IPv4Network(network.subnet)
         self.is_forwarded = self._subnet.is_loopback

@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import logging
+import os
 import signal
 import socket
 from collections import defaultdict
@@ -13,10 +14,12 @@ from pathlib import Path
 
 import uvloop
 
+from cli.docker_commands import FOLDER_VARIABLE as LAB_FOLDER_VARIABLE
 from lab.errors import LabError
 from lab.home import find_record
-from lab.net.vmswitch.config import GuestNetwork, read_networks, socket_path
+from lab.net.vmswitch.config import GuestNetwork, control_path, read_networks, socket_path
 from lab.net.vmswitch.io.consoles import ConsolePort
+from lab.net.vmswitch.io.faults import FaultDriver
 from lab.net.vmswitch.io.links import read_messages, serve_worker
 from lab.net.vmswitch.io.network import Segment
 from lab.net.vmswitch.ssh_key import ensure_key, public_path
@@ -33,16 +36,25 @@ log = logging.getLogger(__name__)
 
 
 class VmSwitch:
-    """A TCP listener for the frames of each network, and a UNIX socket for all consoles."""
+    """A TCP listener for the frames of each network, and UNIX sockets for consoles and faults."""
 
-    def __init__(self, networks: Sequence[GuestNetwork], authorized_key: Callable[[], str]) -> None:
-        self._segments = {network: Segment(network, authorized_key) for network in networks}
+    def __init__(
+        self, networks: Sequence[GuestNetwork], authorized_key: Callable[[], str], lab_folder: Path
+    ) -> None:
+        self._faults = FaultDriver(lab_folder)
+        self._segments = {
+            network: Segment(network, authorized_key, self._faults) for network in networks
+        }
         self._consoles: defaultdict[str, ConsolePort] = defaultdict(ConsolePort)
         self._servers: list[asyncio.Server] = []
         self._links: dict[asyncio.StreamWriter, asyncio.Task[None] | None] = {}
 
-    async def open(self, consoles: Path) -> list[int]:
+    async def open(self, folder: Path) -> list[int]:
         """Start listening, and return the TCP port of each network. Raises OSError."""
+        # In this order no change of the faults is missed, and no frame passes without them.
+        sock = _bind_unix(control_path(folder))
+        self._servers.append(await asyncio.start_server(self._faults.serve, sock=sock))
+        self._faults.reload()
         ports = []
         for network, segment in self._segments.items():
             listen = partial(socket.create_server, (network.behind, network.port))
@@ -54,7 +66,7 @@ class VmSwitch:
             gate = OwnerGate([IPv4Network(subnet) for subnet in trusted])
             serve = partial(self._serve_frames, gate, segment)
             self._servers.append(await asyncio.start_server(serve, sock=sock))
-        sock = _bind_unix(consoles)
+        sock = _bind_unix(socket_path(folder))
         self._servers.append(await asyncio.start_server(partial(self._serve, None), sock=sock))
         return ports
 
@@ -109,6 +121,7 @@ class VmSwitch:
         await asyncio.gather(*filter(None, self._links.values()))
         for segment in self._segments.values():
             segment.close()
+        self._faults.cancel_timer()
 
 
 def _bind_unix(path: Path) -> socket.socket:
@@ -136,9 +149,11 @@ async def _serve_lab(folder: Path, ends_with_lab: bool) -> None:
     stop = asyncio.Event()
     for number in (signal.SIGTERM, signal.SIGINT):
         asyncio.get_running_loop().add_signal_handler(number, stop.set)
-    switch = VmSwitch(read_networks(folder), partial(_authorized_key, folder))
+    # In containers the switch has a folder of its own, and the faults are in the shared one.
+    lab_folder = folder if ends_with_lab else Path(os.environ.get(LAB_FOLDER_VARIABLE, folder))
+    switch = VmSwitch(read_networks(folder), partial(_authorized_key, folder), lab_folder)
     try:
-        await switch.open(socket_path(folder))
+        await switch.open(folder)
         while not stop.is_set() and (not ends_with_lab or _is_running(folder)):
             switch.maintain()
             with contextlib.suppress(TimeoutError):

@@ -14,7 +14,10 @@ import pytest
 from agent.network.io.proxy_adapter import TunnelConfig
 from agent.network.io.switch_link import GuestIdentity, SwitchLink, connect_console, connect_tunnel
 from lab.net.clients.serial_console import SerialConsole
+from lab.net.netns.cuts import Cut
+from lab.net.netns.records import write_cuts
 from lab.net.vmswitch.config import GuestNetwork, socket_path
+from lab.net.vmswitch.control import read_hits, reload_cuts
 from lab.net.vmswitch.forwarding import BROADCAST, IPV4
 from lab.net.vmswitch.io.program import VmSwitch
 from protocol.io.clock import boottime
@@ -92,8 +95,8 @@ async def rig(tmp_path):
     network = GuestNetwork(
         name="lan", subnet=SUBNET, address="10.0.1.5", behind="127.0.0.1", port=0
     )
-    switch = VmSwitch([network], lambda: "")
-    rig = Rig(tmp_path, *await switch.open(socket_path(tmp_path)))
+    switch = VmSwitch([network], lambda: "", tmp_path)
+    rig = Rig(tmp_path, *await switch.open(tmp_path))
     yield rig
     for link in rig.links:
         link.close()
@@ -233,3 +236,24 @@ async def test_foreign_mac_address_needs_spoofing(rig):
     sender.qemu_end.send(passed := frame("10.0.1.99", "10.0.1.98", b"passed"))
 
     assert await rig.receive(receiver) == passed
+
+
+async def test_cut_between_nodes_meets_a_guest_that_migrates_behind_it(rig):
+    cut = Cut(host="node1", network="lan", peer="node2")
+    write_cuts(rig.folder, (cut,))
+    await asyncio.to_thread(reload_cuts, rig.folder)
+    client = await rig.run(rig.adapter(CLIENT, Lease(1)))
+    third = await rig.run(rig.adapter(THIRD, Lease(3)))
+    source = await rig.run(rig.adapter(WEB, Lease(1)))
+    client.qemu_end.send(before := frame(CLIENT, WEB, b"on one node"))
+    assert await rig.receive(source) == before
+
+    source.detach()
+    target = await rig.run(rig.adapter(WEB, Lease(2)))
+    client.qemu_end.send(frame(CLIENT, WEB, b"across the cut"))
+    client.qemu_end.send(frame(CLIENT, THIRD, b"follows it"))
+    await rig.receive(third)
+    third.qemu_end.send(marker := frame(THIRD, WEB, b"marker"))
+
+    assert await rig.receive(target) == marker
+    assert await asyncio.to_thread(read_hits, rig.folder) == {cut}

@@ -1,0 +1,64 @@
+"""Finds the Linux VMs that a link fault names."""
+
+import asyncio
+from collections.abc import Collection, Sequence
+
+from cli.errors import CliError
+from lab.deploy.settling import api_of
+from lab.errors import LabError, UnknownNode
+from lab.home import LabRecord
+from lab.topology.constants import SAN
+from lab.topology.marked_yaml import did_you_mean
+from protocol.api.vms import Vm
+from protocol.naming import resolve
+
+LOOKUP_TIMEOUT_S = 10.0
+
+
+async def fetch_vm_addresses(lab: LabRecord, names: Sequence[str]) -> dict[str, str]:
+    """As `vm_addresses`. The coordinator is asked only if a name is not that of a host."""
+    hosts = [program.name for program in (*lab.nodes, *lab.coordinators, *lab.stores, *lab.sans)]
+    others = [name for name in names if name not in (*hosts, "coordinator", SAN)]
+    if not others:
+        return {}
+    try:
+        async with asyncio.timeout(LOOKUP_TIMEOUT_S):
+            vms = await api_of(lab).vms()
+    except (CliError, TimeoutError) as error:
+        raise UnknownNode(
+            f"lab {lab.name!r} has no host {others[0]!r}: its hosts are {', '.join(hosts)}. If "
+            "that is a VM, try again when the coordinator answers"
+        ) from error
+    return vm_addresses(names, hosts, vms)
+
+
+def vm_addresses(names: Sequence[str], hosts: Collection[str], vms: Sequence[Vm]) -> dict[str, str]:
+    """Return the addresses of all Linux VMs by name, or nothing if the fault is not about VMs.
+
+    A host hides a VM of the same name. Raises LabError for a name that cannot be a target.
+    """
+    guests = {vm["name"]: vm["guest"] for vm in vms}
+    addresses = {
+        vm["name"]: vm["address"] for vm in vms if vm["guest"] == "linux" and vm["address"]
+    }
+    named = [resolve(name, guests) for name in names if name not in hosts]
+    for name in named:
+        if name in addresses:
+            continue
+        if guests.get(name) == "linux":
+            raise LabError(f"{name} has no address, so it sends no frames: name its node instead")
+        if name in guests:
+            raise UnknownNode(
+                f"{name} has a synthetic guest, and link faults take only Linux VMs: name its "
+                "node, or create the VM with --guest linux"
+            )
+        if addresses:  # otherwise the fault refuses it as an unknown host
+            hint = did_you_mean(name, [*hosts, *addresses])
+            raise UnknownNode(f"unknown host or Linux VM {name!r}: {hint}")
+    if not named or not addresses:
+        return {}
+    if named_hosts := [name for name in names if name in hosts]:
+        raise UnknownNode(
+            f"{named_hosts[0]} is a host and {named[0]} is a VM: name only hosts, or only VMs"
+        )
+    return addresses

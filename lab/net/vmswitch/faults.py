@@ -1,0 +1,146 @@
+"""Applies link faults to the frames of Linux guests. It performs no I/O and reads no clock.
+
+A frame travels from its node to the switch, and from there to the other node, so the fabric never
+sees it pass between the two. The switch therefore applies the faults between nodes itself, as well
+as those that name VMs.
+"""
+
+import random
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, field
+
+from lab.net.links.impairment import Impairment
+from lab.net.links.link import Link
+from lab.net.links.queues import Packet
+from lab.net.netns.cuts import Cut, VmCut
+from lab.net.vmswitch.forwarding import transport_ports
+from lab.topology.networks import TrafficClass
+
+
+@dataclass(frozen=True, slots=True)
+class Station:
+    """The address of a VM, and the node on which it runs now."""
+
+    address: str
+    node: str
+
+
+CLIENTS = Station(address="", node="")
+"""Whoever is behind an uplink."""
+
+
+@dataclass(slots=True, kw_only=True)
+class Transit:
+    """A frame on its way to one receiver, which gets it when `arrive` is called."""
+
+    frame: bytes
+    sender: Station
+    receiver: Station
+    arrive: Callable[[], None]
+    network: str = ""
+    """The network that carries it between nodes."""
+
+    tunnel_network: str = ""
+    """The network on which the nodes reach the switch."""
+
+    is_evidence: bool = True
+    """False for a broadcast that the receiver would ignore, so that dropping it tests nothing."""
+
+    passed: set["_Rule"] = field(default_factory=set)
+
+
+class _Rule:
+    """One direction of a cut. All frames that match it share its rate."""
+
+    def __init__(self, cut: Cut, way: str) -> None:
+        self.cut = cut
+        self.link = Link(Impairment(cut.rate_bytes_per_s, cut.delay_s))
+        self._is_outbound = way == "out"
+        self._random = random.Random(f"{cut}/{way}")
+
+    def matches(self, transit: Transit) -> bool:
+        cut = self.cut
+        if cut.port and cut.port not in transport_ports(transit.frame):
+            return False
+        near = transit.sender if self._is_outbound else transit.receiver
+        far = transit.receiver if self._is_outbound else transit.sender
+        if isinstance(cut, VmCut):
+            return cut.host == near.address and cut.peer in ("", far.address)
+        if far == CLIENTS or far.node == near.node or cut.network != transit.network:
+            return False
+        if cut.slowdown and not (cut.peer or cut.port) and cut.network == transit.tunnel_network:
+            # The fabric has slowed the node's tunnel already. A loss is different: the tunnel
+            # retransmits, so the frame is still to be dropped here.
+            return False
+        return cut.host == near.node and cut.peer in ("", far.node)
+
+    def draws_loss(self) -> bool:
+        return self._random.random() < self.cut.share
+
+
+class FrameFaults:
+    """The faults in force, and the frames that they hold back. `now` must not decrease."""
+
+    def __init__(self) -> None:
+        self.hits: set[Cut] = set()
+        """The cuts that have dropped or delayed a frame since the cuts were last set."""
+
+        self._rules: dict[tuple[Cut, str], _Rule] = {}
+
+    @property
+    def is_clean(self) -> bool:
+        return not self._rules
+
+    def set_cuts(self, cuts: Iterable[Cut], now: float) -> None:
+        """Replace the faults. The frames that a healed one has held go on at once, in order."""
+        self.advance(now)
+        before = self._rules
+        on_frames = [cut for cut in cuts if cut.kind in ("", TrafficClass.CLIENT.value)]
+        on_frames.sort(key=lambda cut: bool(cut.slowdown))  # a dropped frame takes no bandwidth
+        self._rules = {
+            (cut, way): before.pop((cut, way), _Rule(cut, way))
+            for cut in dict.fromkeys(on_frames)
+            for way in cut.flows
+        }
+        self.hits = set()
+        for healed in reversed(before.values()):  # the last rule has the oldest frames
+            while (due_s := healed.link.due_s()) is not None:
+                for delivery in healed.link.deliver(due_s):
+                    self._forward(delivery.packet.payload, now)
+
+    def send(self, transit: Transit, now: float) -> None:
+        """Drop a frame, hold it back, or let it arrive at once."""
+        self.advance(now)
+        self._forward(transit, now)
+
+    def due_s(self) -> float | None:
+        """Return when `advance` has something to do."""
+        return min(self._due_by_link().values(), default=None)
+
+    def advance(self, now: float) -> None:
+        """Pass on the frames whose time has come."""
+        while due := self._due_by_link():
+            link = min(due, key=due.__getitem__)
+            if due[link] > now:
+                return
+            for delivery in link.deliver(due[link]):
+                self._forward(delivery.packet.payload, delivery.at_s)
+
+    def _due_by_link(self) -> dict[Link, float]:
+        links = (rule.link for rule in self._rules.values() if rule.cut.slowdown)
+        return {link: due_s for link in links if (due_s := link.due_s()) is not None}
+
+    def _forward(self, transit: Transit, now: float) -> None:
+        """Apply the rules that a frame has not met yet, including any added while it waited."""
+        for rule in self._rules.values():
+            if rule in transit.passed or not rule.matches(transit):
+                continue
+            transit.passed.add(rule)
+            if rule.cut.slowdown:
+                rule.link.offer(Packet(transit, len(transit.frame)), now)
+            elif not rule.draws_loss():
+                continue
+            if transit.is_evidence:
+                self.hits.add(rule.cut)
+            return
+        transit.arrive()
