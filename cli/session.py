@@ -158,6 +158,9 @@ class Session(Protocol):
     async def require_linux_image(self) -> None:
         """Build the Linux guest image if the lab is on this machine and there is none yet."""
 
+    def pack_files(self, files: dict[str, str]) -> Data:
+        """Read the files for a VM's program, as the API takes them. Raises UsageError."""
+
     def convert_container_image(self, path: Path) -> str:
         """Convert it where the lab reads it, and return its folder. Blocks until done or Ctrl-C."""
 

@@ -10,7 +10,8 @@ import sys
 import tempfile
 import threading
 from collections import deque
-from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping, Sequence
+from functools import partial
 from pathlib import Path
 from types import TracebackType
 from typing import Any, Self, Unpack, get_args
@@ -20,6 +21,7 @@ from hvlab._disruptions import read_account
 from hvlab._new_vm import RESOURCE_PREFIXES, NewVm, translate
 from hvlab._notes import add_note, warn
 from hvlab._plugin_names import OVERDUE, UNCHECKED
+from hvlab._port_wait import PortWait
 from hvlab._unawaited import UnawaitedCalls
 from hvlab.calls import Call
 from hvlab.clients import Clients
@@ -48,7 +50,10 @@ from hvlab.io.api import Api
 from hvlab.io.calls import read_calls
 from hvlab.io.command import BATCH, Command, CommandPool, in_thread
 from hvlab.io.container_images import convert_image
-from hvlab.io.guest_ports import PortForwards, find_endpoint
+from hvlab.io.guest_ports import PortForwards, find_port
+from hvlab.io.program_exec import exec_script, run_in_program
+from hvlab.io.program_files import pack_files
+from hvlab.io.program_output import read_output, require_program
 from hvlab.io.shell import run_shell
 from hvlab.io.site import Site, find_site
 from hvlab.io.ssh import run_ssh
@@ -480,35 +485,70 @@ class Lab:
             raise CommandFailed(result)
         return result
 
-    async def wait_for_port(
-        self, vm: str, port: int | str, *, within_s: float = 300.0
-    ) -> tuple[str, int]:
-        """Wait until a Linux VM listens on all its ports. Return the host and port for a client.
+    async def exec(
+        self, vm: str, command: str | Sequence[str], *, check: bool = True, within_s: float = 180.0
+    ) -> CommandResult:
+        """Run a command of a VM's container image, once its program has started.
 
-        Both stay the same after a migration and a failover. Raises `Failed` if the VM fails
-        meanwhile, and `NotSeen` after `within_s`.
+        It has the program's user, folder and environment. A `str` is split into words, and no shell
+        expands it. `check` and `within_s` are as in `ssh`.
+
+        ```python
+        assert (await lab.exec("db", ["psql", "-Atc", "select 1"])).stdout.strip() == "1"
+        ```
+        """
+        script = self._exec_script(await self._vm_row(vm), command)
+        result = await run_in_program(self.name, vm, script, within_s)
+        if check and result.exit_code:
+            raise CommandFailed(result)
+        return result
+
+    def _exec_script(self, vm: Mapping[str, Any], command: str | Sequence[str]) -> str:
+        require_program(vm)
+        if self._is_compose:
+            self._require_local("commands in a program")
+        return exec_script(command)
+
+    async def output(self, vm: str, *, last_lines: int | None = None) -> str:
+        """Return what the program of a VM's container image has printed, in all of its boots.
+
+        The VM may be off. Beyond 16 MiB, it raises `Refused` unless you pass `last_lines`.
+
+        ```python
+        assert "PANIC" not in await lab.output("db")
+        ```
+        """
+        row = await self._vm_row(vm)
+        return await in_thread(lambda: read_output(self._find_site(), row, last_lines))
+
+    async def wait_for_port(
+        self,
+        vm: str,
+        port: int | str,
+        *,
+        command: str | Sequence[str] | None = None,
+        within_s: float = 300.0,
+    ) -> tuple[str, int]:
+        """Wait until a Linux VM listens on a port. Return the host and port for a client.
+
+        Both stay the same after a migration and a failover. `command` is then repeated, as by
+        `exec`, until it succeeds. Raises `Failed` if the VM fails or its program exits first, and
+        `NotSeen` after `within_s`.
 
         ```python
         host, port = await lab.wait_for_port("web01", 6379)
         ```
         """
-        first = await self.vm(vm)
-        endpoint = find_endpoint(first, port)
-
-        def is_ready(cluster: ClusterState) -> bool:
-            now = cluster.vms[first.name]
-            if now.state == "Failed":
-                raise Failed(f"VM {vm} has failed: {now.reason}", "vm-failed")
-            return now.state == "Online" and bool(now.ready)
-
-        try:
-            await self.expect(is_ready, within_s)
-        except NotSeen as error:
-            raise NotSeen(
-                f"{vm} does not listen on all of its ports ({', '.join(first.ports)}). Its program "
-                f"must listen on 0.0.0.0, and ports=[...] leaves out those that it does not use; "
-                f"{error}"
-            ) from None
+        row = await self._vm_row(vm)
+        key = find_port(read(Vm, row), port)
+        run_command = None
+        if command is not None:
+            script = self._exec_script(row, command)
+            run_command = partial(run_in_program, self.name, vm, script, within_s)
+        last_lines = partial(self.output, vm, last_lines=10)
+        waiting = PortWait(self._api, row, key, run_command=run_command, read_last_lines=last_lines)
+        await waiting.wait(within_s)
+        endpoint = row["ports"][key]
         return await in_thread(lambda: self._forwards.reach(self._find_site(), vm, endpoint))
 
     def endpoint(self, node: str) -> WinrmEndpoint:
@@ -703,6 +743,8 @@ class Lab:
         ```
         """
         new = translate(more)
+        if files := new.fields.get("files"):
+            new.fields["files"] = await in_thread(lambda: pack_files(files))
         if image := new.fields.get("container_image"):
             guest = guest or "linux"
             site = await in_thread(self._find_site)
@@ -769,7 +811,11 @@ class Lab:
         assert (await lab.vm("sql01")).node == "node2"
         ```
         """
-        return read(Vm, await self._api.get(f"/vms/{quote(name, safe='')}"))
+        return read(Vm, await self._vm_row(name))
+
+    async def _vm_row(self, name: str) -> Mapping[str, Any]:
+        row: Mapping[str, Any] = await self._api.get(f"/vms/{quote(name, safe='')}")
+        return row
 
     async def migrate(
         self,

@@ -50,9 +50,10 @@ class VmOptions(TypedDict, total=False):
     disk_image: str | os.PathLike[str] | None
     boot: str | None
     container_image: str | os.PathLike[str] | None
-    env: Mapping[str, Any] | Sequence[Any] | None
-    command: str | Sequence[Any] | None
-    ports: Sequence[Any] | None
+    env: Mapping[str, str] | Sequence[str] | None
+    command: str | Sequence[str] | None
+    ports: Sequence[int | str] | None
+    files: Mapping[str, str | os.PathLike[str] | bytes] | None
     memory_in_use: str | int | None
     dynamic_memory: bool | None
     memory_minimum: str | int | None

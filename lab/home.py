@@ -457,8 +457,8 @@ def locked(path: Path, *, wait: bool = True) -> Iterator[bool]:
 
 def already_running(name: str) -> LabRunning:
     return LabRunning(
-        f"lab {name!r} is already running: stop it with hvlab down --name {name}, or choose "
-        "another --name"
+        f"lab {name!r} is already running: stop it with hvlab down --keep --name {name}, which "
+        "keeps its VMs and disks, or choose another --name"
     )
 
 

@@ -21,6 +21,29 @@ synchronize_time() {
     case $flag in *EN*) ;; *) hwclock -u -s ;; esac
 }
 
+# Moves the ports that listen from $closed to $open. The kernel lists its listeners first.
+find_listeners() {
+    [ -e "$1" ] || return
+    while read -r _ address _ state _; do
+        case $state in st) continue ;; 0A) ;; *) break ;; esac
+        # A server that listens only on loopback, as many do while they initialise, does not count.
+        case $address in *7F:* | 00000000000000000000000001000000:*) continue ;; esac
+        port=$((0x${address#*:}))
+        case $closed in *,$port,*)
+            closed=${closed%%,"$port",*},${closed#*,"$port",}
+            open="$open $port" ready=1
+            ;;
+        esac
+    done <"$1"
+}
+
+# shellcheck disable=SC2154 # from the kernel's command line
+if [ -n "$hvlab_ports" ]; then closed=,$hvlab_ports, ready=0; else closed=, ready=1; fi
+open=
+for port in 22 80 6379; do # init has started the built-in servers before this script
+    case $closed in *,$port,*) ;; *) open="$open $port" ;; esac
+done
+
 beat=0 age=10 late_beats=0
 while :; do
     if [ $age -ge 10 ]; then
@@ -32,9 +55,12 @@ while :; do
     fi
     read -r name </proc/sys/kernel/hostname
     beat=$((beat + 1)) age=$((age + 1))
-    if [ -e /run/ready ]; then ready=1 interval=1; else ready=0 interval=0.25; fi
-    printf 'hvlab-is1\t%s\t%.860s\t%s\t%s\nready\t%s\t%s\n' \
-        $beat "$addresses" "$name" $beat $ready $beat >/dev/mem
+    [ -e /run/booted ] || closed=, open='' ready=0 # it is shutting down
+    [ "$closed" = , ] || find_listeners /proc/net/tcp
+    [ "$closed" = , ] || find_listeners /proc/net/tcp6
+    if [ $ready = 1 ]; then interval=1; else interval=0.5; fi
+    printf 'hvlab-is1\t%s\t%.860s\t%s\t%s\nready\t%s\t%s\nports\t%s\t%s\n' \
+        $beat "$addresses" "$name" $beat $ready $beat "$open" $beat >/dev/mem
     synchronize_time
     # A line in the pipe means that the addresses or the readiness have changed.
     read -r -t $interval _ <&3 && age=10

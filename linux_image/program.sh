@@ -19,12 +19,17 @@ run() {
     mount -t cgroup2 cgroup2 /sys/fs/cgroup
     insmod /lib/modules/program/*.ko
     cat /sys/firmware/qemu_fw_cfg/by_name/opt/hvlab/program/raw >/run/config.json
+    files=/sys/firmware/qemu_fw_cfg/by_name/opt/hvlab/files/raw
+    [ ! -e $files ] || tar -xmzf $files -C /run || return 125
     echo 0 >/proc/sys/net/ipv4/ip_unprivileged_port_start
     # Programs look up their own name when they start. A VM without a network gets no address.
     tries=200
     while [ -n "$hvlab_dhcp" ] && [ ! -e /run/bound ] && [ $((tries -= 1)) -gt 0 ]; do
         usleep 50000
     done
+    # The console's shell greets first, so that it does not interrupt the program's output.
+    while [ ! -e /run/has-prompt ] && [ $((tries -= 1)) -gt 0 ]; do usleep 50000; done
+    echo "hvlab: the program starts" >/dev/console
     # An initramfs cannot be left with pivot_root.
     [ -e /run/stopping ] ||
         crun --cgroup-manager=disabled run --no-pivot --no-new-keyring --bundle /run program
@@ -36,8 +41,13 @@ run() {
     echo $? >/run/status
 } 2>&1 | tee /dev/console | tail -c 1900 >/run/last-output
 read -r status </run/status
+if [ -e /run/stopping ]; then
+    echo "hvlab: the program exited with status $status in a shutdown" >/dev/console
+    : >/run/ended # the shutdown waits for this, so that no output is lost
+    exit 0
+fi
 echo "hvlab: the program exited with status $status" >/dev/console
-[ ! -e /run/stopping ] || exit 0
 echo "hvlab-exit $status" | cat - /run/last-output >/run/exit
 dd if=/run/exit of=/dev/mem bs=2048 seek=1 conv=sync,notrunc
+: >/run/ended
 poweroff

@@ -61,5 +61,5 @@ if [ -e /sys/class/net/eth0 ]; then
     ip link set eth0 up
     udhcpc -f -i eth0 -s /etc/dhcp-event -O 224 -T 1 -A 1 >/dev/null 2>&1 &
 fi
-setsid /etc/await-ports </dev/null >/dev/null 2>&1 &
+: >/run/booted
 echo "hvlab: ready"

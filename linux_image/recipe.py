@@ -59,7 +59,7 @@ TEXT_FILES = {
     "etc/hostname": "linux\n",
     "etc/hosts": "127.0.0.1 localhost\n",
     "etc/resolv.conf": "",
-    "etc/profile": "export PS1='\\h:\\w\\$ '\ncd\n",
+    "etc/profile": "export PS1='\\h:\\w\\$ '\ncd\n: >/run/has-prompt\n",
     "etc/inittab": (
         "::sysinit:/etc/rc\n"
         "ttyS0::respawn:-/bin/sh\n"
@@ -85,7 +85,7 @@ SCRIPTS = {
     "etc/acpi/PWRF/00000080": "#!/bin/sh\nexec poweroff\n",
     # Init would end the programs only after this, when their files keep the disks mounted.
     "etc/shutdown": """#!/bin/sh
-rm -f /run/ready
+rm -f /run/booted
 [ ! -p /run/integration ] || echo 1<>/run/integration
 [ -z "$hvlab_stop_signal" ] || /etc/stop-program
 kill -TERM -1
@@ -98,22 +98,11 @@ umount -a -r -t ext4 2>/dev/null
     "etc/stop-program": """#!/bin/sh
 : >/run/stopping
 tries=160
-while [ ! -e /run/status ] && [ $((tries -= 1)) -gt 0 ]; do
+while [ ! -e /run/ended ] && [ $((tries -= 1)) -gt 0 ]; do
     [ -n "$is_sent" ] || ! crun kill program "$hvlab_stop_signal" 2>/dev/null || is_sent=1
     usleep 250000
 done
 [ -e /run/status ] || crun kill program 9
-""",
-    # A server that listens only on loopback, as many do while they initialise, does not count.
-    "etc/await-ports": """#!/bin/sh
-for port in ${hvlab_ports//,/ }; do
-    listener=$(printf ':%04X 0*:0000 0A' "$port")
-    until grep -hs "$listener" /proc/net/tcp /proc/net/tcp6 | grep -qvE '(7F|0{25}1000000):'; do
-        usleep 200000
-    done
-done
-: >/run/ready
-[ ! -p /run/integration ] || echo 1<>/run/integration
 """,
     # The lab's DHCP server sends the VM's name, and in option 224 the lab's ssh key.
     "etc/dhcp-event": """#!/bin/sh

@@ -1,9 +1,12 @@
 """What the host and the guest's /etc/program tell each other about a container's program."""
 
+import io
 import json
 import re
+from collections.abc import Sequence
 
 from protocol.container_image import Program
+from protocol.program_files import ProgramFile
 
 EXIT_RECORD = slice(2048, 4096)
 """Where in its RAM the guest leaves the program's exit status and last output.
@@ -30,8 +33,28 @@ _BIND_MOUNTS = ("/etc/hostname", "/etc/hosts", "/etc/resolv.conf", "/sys/fs/cgro
 _OPEN_FILES_MAX = 65536
 
 
-def runtime_config(program: Program, host_name: str) -> bytes:
-    """Return the config.json of the OCI runtime specification. No shell reads any of its text."""
+def files_archive(program: Program, files: Sequence[ProgramFile]) -> bytes:
+    """Return the archive that the guest unpacks in /run. It has numbers in place of the paths."""
+    import tarfile  # deferred: every agent imports this module
+
+    packed = io.BytesIO()
+    with tarfile.open(fileobj=packed, mode="w:gz", format=tarfile.GNU_FORMAT) as archive:
+        for number, file in enumerate(files):
+            content = file.content()
+            member = tarfile.TarInfo(f"file-{number}")
+            member.size = len(content)
+            member.mode = 0o755 if file.is_executable else 0o644
+            member.uid = program.uid
+            member.gid = program.gid
+            archive.addfile(member, io.BytesIO(content))
+    return packed.getvalue()
+
+
+def runtime_config(program: Program, host_name: str, files: Sequence[ProgramFile] = ()) -> bytes:
+    """Return the config.json of the OCI runtime specification. No shell reads any of its text.
+
+    `hvlab/io/program_exec.py` cuts `process` out of it, and depends on the order of the keys.
+    """
     capabilities = [f"CAP_{name}" for name in _CAPABILITIES]
     held = capabilities if program.uid == 0 else []
     environment = list(program.environment)
@@ -41,9 +64,12 @@ def runtime_config(program: Program, host_name: str) -> bytes:
         {"destination": path, "type": kind, "source": kind, "options": options}
         for path, kind, options in _FILE_SYSTEMS
     ]
+    # crun resolves the destinations inside the image, also through its symbolic links.
+    sources = {path: path for path in _BIND_MOUNTS}
+    sources |= {file.path: f"/run/file-{number}" for number, file in enumerate(files)}
     mounts += [
-        {"destination": path, "type": "bind", "source": path, "options": ["bind"]}
-        for path in _BIND_MOUNTS
+        {"destination": path, "type": "bind", "source": source, "options": ["bind"]}
+        for path, source in sources.items()
     ]
     config = {
         "ociVersion": "1.0.2",

@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from protocol.errors import Refused
+from protocol.schema import STRING_CHARS_MAX
 
 DISK_FILE = "disk.raw"
 DESCRIPTION_FILE = "image.json"
@@ -57,6 +58,11 @@ class ContainerImage:
             raise Refused(
                 f"The command and the environment have more than {PROGRAM_BYTES_MAX // 1024} KiB: "
                 "put long values into a file of the image."
+            )
+        if max(map(len, texts)) > STRING_CHARS_MAX:
+            raise Refused(
+                f"An argument or a variable has more than {STRING_CHARS_MAX} characters: put it "
+                "into one of the VM's files."
             )
         return replace(self.program, arguments=arguments, environment=tuple(entries.values()))
 

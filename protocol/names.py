@@ -7,9 +7,10 @@ import enum
 from dataclasses import dataclass, field
 from typing import NewType
 
-from protocol.container_image import Program
+from protocol.container_image import ContainerImage, Program
 from protocol.guest_ports import Forward, all_forwards
 from protocol.processors import Processor
+from protocol.program_files import ProgramFile
 from protocol.records import NOT_STORED, SETTING, STATE, Inline, Mandatory, Positional
 from protocol.revisions import added_in
 from protocol.vm_settings.adapters import Adapter
@@ -445,6 +446,8 @@ class VmSpec:
       is not empty, neither these nodes' drives nor any volume holds a child of the disks.
     - `ports`: the TCP ports that a Linux guest has declared.
     - `program`: what a Linux guest runs from its container image; None if it has none.
+    - `program_files`: the files that the program gets at each boot.
+    - `image_defaults`: what `program` was derived from. 0.7.0 kept none, and no checkpoint does.
     """
 
     memory_bytes: int
@@ -478,6 +481,10 @@ class VmSpec:
     """In an order to a node: the VM's setting `time_sync_service`."""
     ports: tuple[Forward, ...] = field(default=(), metadata=SETTING | added_in(5))
     program: Program | None = field(default=None, metadata=SETTING | added_in(5))
+    program_files: tuple[ProgramFile, ...] = field(default=(), metadata=SETTING | added_in(6))
+    image_defaults: ContainerImage | None = field(
+        default=None, compare=False, metadata=SETTING | added_in(6, advisory=True)
+    )
 
     @property
     def forwards(self) -> dict[str, Forward]:

@@ -18,7 +18,7 @@ from typing import Any
 
 from protocol.errors import PeerTooOld
 
-PROTOCOL_REVISION = 5
+PROTOCOL_REVISION = 6
 """Raised once in each release. 0.3.0 has 1, and 0.7.0 has 5."""
 
 BASE_REVISION = 2

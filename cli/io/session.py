@@ -144,6 +144,15 @@ class LiveSession:
             except ImageError as error:
                 raise NoLinuxImage(error.message) from None
 
+    def pack_files(self, files: dict[str, str]) -> dict[str, Any]:
+        from hvlab.errors import Refused  # deferred: rarely needed
+        from hvlab.io.program_files import pack_files
+
+        try:
+            return pack_files(files)
+        except Refused as error:
+            raise UsageError(str(error)) from None
+
     def convert_container_image(self, path: Path) -> str:
         from hvlab.errors import Refused  # deferred: rarely needed
         from hvlab.io.container_images import convert_image

@@ -288,6 +288,7 @@ def _boot(row: "Vm") -> list[list[str]]:
         "append": row.get("append"),
         "disk image": row.get("disk_image"),
         "container image": row.get("container_image"),
+        "files put in": ", ".join(row.get("files", ())) or None,
         "command": shlex.join(row.get("command") or ()),
     }
     return [[label, escape_controls(value)] for label, value in fields.items() if value]

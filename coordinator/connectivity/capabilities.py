@@ -40,6 +40,7 @@ class Capability(Enum):
     PAUSE = auto()
     POWER_OFF_REPORTS = auto()
     PREPARED_APPLY = auto()
+    PROGRAM_FILES = auto()
     REMOVAL_CHECKS = auto()
     RENAMED_EXPORTS = auto()
     SHUT_DOWN = auto()
@@ -94,6 +95,7 @@ IS_ANNOUNCED: dict[Capability, Callable[[Hello], bool]] = {
     Capability.PAUSE: _since_0_2_0,
     Capability.POWER_OFF_REPORTS: _understands(VmStopped, "powered_off"),
     Capability.PREPARED_APPLY: _since_0_3_0,
+    Capability.PROGRAM_FILES: _understands(VmSpec, "program_files"),
     Capability.REMOVAL_CHECKS: _understands(RemoveFiles, "nodes_without_children"),
     Capability.RENAMED_EXPORTS: _since_0_3_0,
     Capability.SHUT_DOWN: _since_0_2_0,

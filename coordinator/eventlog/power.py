@@ -21,5 +21,5 @@ def not_shut_down(vm: VmName, node: NodeName, epoch: Epoch, reason: str) -> LogE
 
 
 def guest_ready(vm: VmName, node: NodeName, epoch: Epoch) -> LogEntry:
-    text = f"The guest of {vm} is ready on node {node}: its ports listen."
+    text = f"The guest of {vm} is ready on node {node}."
     return LogEntry(EventId.GUEST_READY, "info", text, node, vm, epoch)

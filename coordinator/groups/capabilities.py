@@ -41,6 +41,8 @@ def _needed_capabilities(spec: VmSpec) -> Iterator[Capability]:
         yield Capability.COMBINED_WORKLOADS
     if spec.program or spec.ports:
         yield Capability.CONTAINER_IMAGES
+    if spec.program_files:
+        yield Capability.PROGRAM_FILES
 
 
 def may_use_released_agent(state: CoreState, spec: VmSpec) -> bool:
@@ -57,6 +59,8 @@ def check_agent(state: CoreState, node: NodeName, vm: VmName, spec: VmSpec) -> D
         return None
     if spec.workload.others:
         detail = "which combines workloads: upgrade the node"
+    elif spec.program_files:
+        detail = "whose program is given files: upgrade the node"
     elif spec.program or spec.ports:
         detail = "which has a container image or ports: upgrade the node"
     elif has_growing_disks(spec):

@@ -83,6 +83,7 @@ def vm_data(state: CoreState, row: VmRow, stored: StoredVm) -> Vm:
         **stored,
         "power_state": power_state,
         "ready": _readiness(state, row, now.state),
+        "listening": _listening(state, row, now),
         "guest_contact": contact,
         "heartbeat": contact if row.settings.heartbeat_service else contact and "Disabled",
         "guest_name": exchanged.name or None,
@@ -126,6 +127,7 @@ def stored_fields(state: CoreState, row: VmRow) -> StoredVm:
         "disk_image": None if guest is None else guest.disk_image or None,
         "container_image": None if program is None else program.image,
         "command": None if program is None else list(program.arguments),
+        "files": {file.path: file.digest() for file in row.spec.program_files},
         "boot": None if guest is None else guest.boot or None,
         "clustered": row.clustered,
         "highly_available": row.clustered and not requirements.is_local(state, row.spec),
@@ -178,6 +180,19 @@ def _readiness(state: CoreState, row: VmRow, shown: ResourceState) -> bool | Non
     if state.agents.by_incarnation(row.owner, row.owner_incarnation) is None:
         return None  # its node may have died a moment ago
     return True if row.spec.guest is None else row.is_ready
+
+
+def _listening(state: CoreState, row: VmRow, now: VmActivity) -> list[str]:
+    report = now.guest
+    if report is None or report.heartbeat is not GuestHeartbeat.OK or not row.spec.address:
+        return []
+    if now.state is not ResourceState.ONLINE:
+        return []
+    if report.is_ready and not _readiness(state, row, now.state):
+        return []  # whoever has waited for a port must find the VM ready
+    if report.ports is None:  # a guest of 0.7.0 says only whether all listen
+        return list(row.spec.forwards) if report.is_ready else []
+    return [name for name, port in row.spec.forwards.items() if port.guest in report.ports]
 
 
 def _guest_contact(

@@ -11,7 +11,13 @@ from coordinator.store.dropped_members import DroppedMembers
 from coordinator.store.move_rows import StorageMove
 from coordinator.store.prediction_row import Prediction
 from coordinator.store.rule_rows import Reservation, Waiting
-from coordinator.store.serialization import Data, StoredSpec, has_fields_stored_once, with_fields_of
+from coordinator.store.serialization import (
+    Data,
+    StoredSpec,
+    has_fields_stored_once,
+    with_fields_of,
+    without_fields_of,
+)
 from coordinator.store.transfer_rows import Transfer
 from coordinator.store.vhd_rows import DetachedVhdRow, Mount
 from protocol.checkpoints.tree import Tree
@@ -489,7 +495,7 @@ class VmRow(Record):
     def data(self) -> dict[str, Any]:
         data: dict[str, Any] = form_of(VmRow).write(self)
         if has_fields_stored_once(self.spec) and "checkpoints" in data:
-            data["checkpoints"] = with_fields_of(None, data["checkpoints"])
+            data["checkpoints"] = without_fields_of(self.spec, data["checkpoints"])
         return data
 
     @classmethod

@@ -4,7 +4,7 @@ Its released form spreads each disk over three lists, so it is not derived like 
 field needs no code here: declare it with `metadata=SETTING` or `STATE` (`protocol/records.py`).
 """
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import astuple, replace
 from typing import Annotated, Any
 
@@ -102,23 +102,47 @@ StoredSpec = Annotated[VmSpec, Form(spec_data, read_spec)]
 
 
 def has_fields_stored_once(spec: VmSpec) -> bool:
-    """These never change, and released coordinators refuse them in a checkpoint's specification."""
+    """Released coordinators refuse these in a checkpoint, which has them only if they differ."""
     return bool(spec.workload.others or spec.ports or spec.program)
 
 
-def with_fields_of(spec: VmSpec | None, data: Any) -> Any:
-    """Return the plain data of a VM's checkpoints with those fields of `spec`, or without them."""
+def without_fields_of(spec: VmSpec, data: Any) -> Any:
+    """Return the plain data of a VM's checkpoints without what they share with its `spec`."""
+    shared = _fields_stored_once(spec)
+
+    def strip(held: dict[str, Any]) -> None:
+        held["workload"].pop("others", None)
+        held.pop("image_defaults", None)
+        held.setdefault("program_files", [])
+        for key, value in shared.items():
+            if held.get(key, value) == value:
+                held.pop(key, None)
+
+    return _with_changed_specs(data, strip)
+
+
+def with_fields_of(spec: VmSpec, data: Any) -> Any:
+    """Reverse `without_fields_of`."""
+    shared = _fields_stored_once(spec)
+
+    def complete(held: dict[str, Any]) -> None:
+        held["workload"]["others"] = to_plain(spec.workload.others)
+        for key, value in shared.items():
+            held.setdefault(key, value)
+
+    return _with_changed_specs(data, complete)
+
+
+def _fields_stored_once(spec: VmSpec) -> dict[str, Any]:
+    return {key: to_plain(getattr(spec, key)) for key in ("ports", "program", "program_files")}
+
+
+def _with_changed_specs(data: Any, change: Callable[[dict[str, Any]], None]) -> Any:
     if isinstance(data, list | tuple):
-        return [with_fields_of(spec, item) for item in data]
+        return [_with_changed_specs(item, change) for item in data]
     if not isinstance(data, dict):
         return data
-    changed = {key: with_fields_of(spec, value) for key, value in data.items()}
-    if "workload" in changed and spec is None:
-        changed["workload"].pop("others", None)
-        changed.pop("ports", None)
-        changed.pop("program", None)
-    elif "workload" in changed and spec is not None:
-        changed["workload"]["others"] = to_plain(spec.workload.others)
-        changed["ports"] = to_plain(spec.ports)
-        changed["program"] = to_plain(spec.program)
-    return changed
+    copy = {key: _with_changed_specs(value, change) for key, value in data.items()}
+    if "workload" in copy:
+        change(copy)
+    return copy

@@ -24,6 +24,7 @@ from coordinator.vms import adapters, vm_checks
 from coordinator.vms.group_operations import MoveGroup, MoveGroupPlan
 from coordinator.vms.lifecycle import group_keys
 from coordinator.vms.live_changes import write_change
+from coordinator.vms.program_changes import ProgramChange, with_program_change
 from protocol.error_codes import ErrorCode
 from protocol.names import PAGE_BYTES, Epoch, NodeName, VmName
 from protocol.units import exact_size, format_size
@@ -47,6 +48,7 @@ class SetVm(Request):
 
     vm: VmName
     changes: Mapping[str, Value] = field(hash=False)
+    program: ProgramChange | None = None
 
 
 class SetVmPlan(Operation[SetVm]):
@@ -66,6 +68,13 @@ class SetVmPlan(Operation[SetVm]):
             message = f"The version of VM {vm.name} changes only by hvlab vm upgrade {vm.name}."
             return Declined(ErrorCode.FIXED_SETTING, message)
         row = _with_changes(vm, changes)
+        summary = _describe(body.changes)
+        if body.program is not None:
+            changed = with_program_change(core_state, row, body.program)
+            if isinstance(changed, Declined):
+                return changed
+            row = changed
+            summary = ", ".join(filter(None, [summary, *body.program.describe()]))
         refusal = (
             self._check_state(core_state, vm, changes)
             or (
@@ -82,7 +91,7 @@ class SetVmPlan(Operation[SetVm]):
         )
         if refusal is not None:
             return refusal
-        return write_change(core_state, vm, row, _describe(body.changes))
+        return write_change(core_state, vm, row, summary)
 
     def _check_state(
         self, state: CoreState, old: VmRow, changes: Mapping[str, Value]

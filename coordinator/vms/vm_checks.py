@@ -11,7 +11,7 @@ from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
 from coordinator.vms.create_request import CreateVm
 from protocol.error_codes import ErrorCode
-from protocol.errors import PeerTooOld
+from protocol.errors import PeerTooOld, Refused
 from protocol.names import (
     DEVICE_STATE_BYTES,
     PAGE_BYTES,
@@ -29,6 +29,7 @@ from protocol.naming import (
     same_name,
     spellings,
 )
+from protocol.program_files import check_files
 from protocol.revisions import for_peer
 from protocol.units import exact_size
 from protocol.vm_settings.adapter_list import check_adapters
@@ -187,8 +188,8 @@ def _check_coordinators_keep(state: CoreState, spec: VmSpec) -> Declined | None:
             for_peer(spec, other.revision)
         except PeerTooOld:
             message = (
-                f"Coordinator {other.name} is too old for a container image, ports or combined "
-                "workloads, and would lose them: upgrade it, and start it once."
+                f"Coordinator {other.name} is too old for a container image, files, ports or "
+                "combined workloads, and would lose them: upgrade it, and start it once."
             )
             return Declined(ErrorCode.OLD_AGENT, message, is_lab_limit=True)
     return None
@@ -198,6 +199,10 @@ def _check_linux(spec: VmSpec, guest: LinuxGuest) -> Declined | None:
     if spec.workload != LINUX_WORKLOAD:
         message = "A Linux guest runs its own programs: leave out the workload."
         return Declined(ErrorCode.BAD_GUEST, message)
+    try:
+        check_files(spec.program_files)
+    except Refused as refused:
+        return Declined(ErrorCode.BAD_GUEST, refused.message)
     if spec.memory_in_use:
         message = "A Linux guest decides how much memory it uses: leave out the memory in use."
         return Declined(ErrorCode.BAD_GUEST, message)

@@ -36,7 +36,7 @@ STAGES = {
     EventId.GROUP_OFFLINE: ("off", "It was off until a start was requested."),
     EventId.GROUP_MOVING: ("moving", "It was moving to another node."),
     EventId.GROUP_COMING_ONLINE: ("starting", "{node} started it."),
-    EventId.GROUP_ONLINE: ("booting", "Its guest had not yet reported that its ports listen."),
+    EventId.GROUP_ONLINE: ("booting", "Its guest had not yet reported that a port listens."),
 }
 """The cause to which the time after each event is attributed."""
 

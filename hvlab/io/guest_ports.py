@@ -16,11 +16,11 @@ FORWARDER = (sys.executable, "-m", "lab.commands.port_forward")
 SERVICE_NAMES = {"22": "ssh", "80": "http", "6379": "redis"}
 
 
-def find_endpoint(vm: Vm, port: int | str) -> str:
-    """Return the ADDRESS:PORT inside the lab. Raises `Refused`."""
+def find_port(vm: Vm, port: int | str) -> str:
+    """Return the key of `vm.ports`. Raises `Refused`."""
     for name in (str(port), SERVICE_NAMES.get(str(port), "")):
         if name in vm.ports:
-            return vm.ports[name]
+            return name
     if not vm.ports:
         raise Refused(f"{vm.name} has no ports: it must be a Linux VM on a client network")
     known = ", ".join(vm.ports)

@@ -372,7 +372,7 @@ def up(
             reaper.register(spec.name, keep=resumes)
 
     from lab.commands.resume import resume
-    from lab.deploy.applied import not_applied
+    from lab.deploy.applied import kept_images, not_applied
     from lab.deploy.form_cluster import bring_up
 
     changes: list[object] = []
@@ -402,7 +402,8 @@ def up(
     if as_json:
         from lab.topology.effects import unused_keys
 
-        for message in unused_keys(spec):  # they are among the progress lines, which --json omits
+        # They are among the progress lines, which --json omits.
+        for message in (*unused_keys(spec), *kept_images(record.state_dir)):
             typer.echo(f"{spec.name}: {message}", err=True)
         outcome = {"resumed": resumes, "kept": kept, "changes": list(map(str, changes))}
         print_json({**record.public(), "console": console_url, **outcome})

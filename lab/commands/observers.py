@@ -3,7 +3,8 @@
 `python -m lab.commands.observers LAB` speaks the protocol of `hvlab batch --json`. The line `check`
 or `clients VM COUNT` is answered once the work has begun. The next line stops it, and is answered
 with the result. `check memory` has the cluster compare the memory of migrations, and with the
-further word `restore` only until then. `consoles ADDRESS...` is answered at once.
+further word `restore` only until then. `consoles ADDRESS...` and `output FOLDER SEED LINES` are
+answered at once.
 """
 
 import asyncio
@@ -29,6 +30,7 @@ from lab.checker.record import Guest, Line, Record, Status
 from lab.checker.report import unchecked_parts
 from lab.commands.clients import run_clients
 from lab.commands.labs import reach_lab
+from lab.commands.program_output import read_output
 from lab.commands.replies import print_failure, print_reply
 from lab.errors import LabError
 from lab.home import LabRecord
@@ -79,8 +81,10 @@ async def _observe(lab: LabRecord, words: Sequence[str], lines: list[Line]) -> D
     """Carry out one request. `lines` keeps the record of the latest check."""
     if words[0] == "disruptions":
         return _account(lines, words[1])
+    folder = Path(os.environ.get(FOLDER_VARIABLE) or lab.state_dir)
+    if words[0] == "output":
+        return read_output(folder, words[1], seed=int(words[2]), last_lines=int(words[3]))
     if words[0] == "consoles":
-        folder = Path(os.environ.get(FOLDER_VARIABLE) or lab.state_dir)
         return {address: await recent_lines(folder, address) for address in words[1:]}
     url = ",".join(coordinator.api for coordinator in lab.coordinators)
     begun = asyncio.Event()

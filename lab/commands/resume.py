@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path
 
-from cli.errors import Inconclusive
+from cli.errors import CliError, Inconclusive
 from cli.io.client import Client
 from lab.deploy import in_use, supervisor
 from lab.deploy.applied import Applied, read_applied, replace_topology, write_applied
@@ -18,6 +18,7 @@ from lab.deploy.capacity import find_overload
 from lab.deploy.fabrics import FABRICS
 from lab.deploy.launch import Launch, Programs, create_drive_files
 from lab.deploy.leaders import leading_api
+from lab.deploy.program_sources import find_changed_sources, has_programs, read_files
 from lab.deploy.provisioning import Note, Provisioner
 from lab.deploy.settling import api_of, until_settled
 from lab.deploy.winrm import remove_endpoints, start_endpoints
@@ -80,6 +81,8 @@ async def resume(
         changes = compare(settings_of(stored.with_winrm(topology.winrm)), settings_of(topology))
         applied = read_applied(folder)
         is_unchanged = is_complete and not changes and applied is None
+        if record is not None and is_unchanged:
+            is_unchanged = not await _has_changed_sources(record, topology)
         if record is not None and is_unchanged and topology.winrm == bool(record.endpoints):
             raise already_running(topology.name)
         refusal = _find_fixed(topology.name, changes, fabric, record, is_unfinished=is_unfinished)
@@ -134,7 +137,10 @@ async def resume(
             await _wait_for_recovery(record, note)
         except Inconclusive as error:
             unsettled = error  # the changes may be the remedy, so they are tried all the same
-        if (applied := read_applied(folder)) is not None:
+        applied = read_applied(folder)
+        if applied is None and await _has_changed_sources(record, topology):
+            applied = Applied(settings_of(topology))
+        if applied is not None:
             on_applied(await _apply_changes(topology, record, applied, note))
         if is_unfinished or applied is not None:  # nodes may have joined
             in_use.mark_existing(folder, in_use.parts_of_lab(folder, topology))
@@ -143,6 +149,13 @@ async def resume(
         elif unsettled is not None:
             raise unsettled
         return record
+
+
+async def _has_changed_sources(record: LabRecord, topology: Topology) -> bool:
+    if has_programs(topology):
+        with contextlib.suppress(CliError, LabError):  # there is no leader, or no cluster
+            return bool(await find_changed_sources(Client(await leading_api(record)), topology))
+    return False
 
 
 def _require_parts(folder: Path, stored: Topology, *, is_live: bool) -> None:
@@ -211,6 +224,9 @@ def _check_additions(stored: Topology, topology: Topology, fabric: str) -> None:
     overload = find_overload(topology, fabric)
     if overload is not None and overload.is_fatal and len(topology.nodes) > len(stored.nodes):
         raise LabError(overload.message)
+    for name, vm in topology.vms.items():
+        if vm.files and (name not in stored.vms or vm.files != stored.vms[name].files):
+            read_files(name, vm.files)
     for name in topology.vms.keys() - stored.vms.keys():
         for key in VM_FILE_KEYS:
             file = getattr(topology.vms[name], key)

@@ -323,8 +323,10 @@ def _console(topology: Topology, environment: Mapping[str, str]) -> Document:
     health_check = port_check(CONSOLE_PORT)
     spec = program_service(topology, CONSOLE, command, {}, health_check, {OPERATORS: address})
     spec["volumes"] += [f"{policy}:{policy}:ro" for policy in topology.policies]
-    for image in sorted({vm.container_image for vm in topology.vms.values() if vm.container_image}):
-        path = image.replace("$", "$$")
+    sources = {vm.container_image for vm in topology.vms.values() if vm.container_image}
+    sources |= {file for vm in topology.vms.values() for file in (vm.files or {}).values()}
+    for source in sorted(sources):
+        path = source.replace("$", "$$")
         spec["volumes"].append({"type": "bind", "source": path, "target": path, "read_only": True})
     return {
         **spec,

@@ -147,7 +147,8 @@ def _rewrite_command(name: str, topology: Topology) -> str:
 
 def _named_files(topology: Topology) -> list[str]:
     of_vms = (getattr(vm, key) for vm in topology.vms.values() for key in VM_FILE_KEYS)
-    return [*topology.policies, *filter(None, of_vms)]
+    put_in = (file for vm in topology.vms.values() for file in (vm.files or {}).values())
+    return [*topology.policies, *filter(None, of_vms), *put_in]
 
 
 def _with_original_paths(edited: Topology, original: Topology) -> Topology:
@@ -156,7 +157,8 @@ def _with_original_paths(edited: Topology, original: Topology) -> Topology:
     vms = {}
     for name, vm in edited.vms.items():
         paths = {key: _find_path(path, known) for key in VM_FILE_KEYS if (path := getattr(vm, key))}
-        vms[name] = vm.model_copy(update=paths)
+        files = vm.files and {at: _find_path(file, known) for at, file in vm.files.items()}
+        vms[name] = vm.model_copy(update={**paths, "files": files})
     policies = tuple(_find_path(policy, known) for policy in edited.policies)
     return edited.model_copy(update={"policies": policies, "vms": vms})
 

@@ -10,6 +10,7 @@ import sys
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 
+from agent.vm.qemu.io.console_log import LOGS_FOLDER
 from lab.containers.addressing import STATE, gateway
 from lab.containers.shared_folder import shared_lab
 from lab.deploy.relay import relay_argv
@@ -69,11 +70,20 @@ def start_switch(topology: Topology, environ: Mapping[str, str]) -> None:
     write_networks(Path(folder), networks)
     keep_running((sys.executable, "-m", "lab.vmswitch", "--foreground", folder))
     lab = shared_lab()
+    if lab is not None:
+        _share_console_logs(Path(folder), lab.state_dir)
     if lab is not None and (served := vm_networks(topology, networks)):
         listeners = lab.state_dir / "relay.json"
         listeners.write_text("[]", encoding="utf-8")  # no traffic between hosts passes this relay
         program = (sys.executable, "-m", "lab.relay")
         keep_running(relay_argv(program, lab, listeners, served.values()))
+
+
+def _share_console_logs(switch_folder: Path, lab_folder: Path) -> None:
+    """The nodes can write to the lab's folder, but not to the switch's."""
+    (lab_folder / LOGS_FOLDER).mkdir(mode=0o700, exist_ok=True)
+    if not (link := switch_folder / LOGS_FOLDER).is_symlink():
+        link.symlink_to(lab_folder / LOGS_FOLDER)
 
 
 def keep_running(argv: Sequence[str]) -> None:

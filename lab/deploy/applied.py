@@ -30,6 +30,9 @@ class Applied:
     problems: list[str] = field(default_factory=list)
     """Each change that the last attempt did not apply, with the reason and the remedy."""
 
+    warnings: list[str] = field(default_factory=list)
+    """Each VM that keeps an image which has been rebuilt, with the remedy."""
+
 
 def read_applied(folder: Path) -> Applied | None:
     try:
@@ -57,6 +60,11 @@ def write_applied(folder: Path, applied: Applied | None) -> None:
 def not_applied(folder: Path) -> list[str]:
     applied = read_applied(folder)
     return [] if applied is None else applied.problems
+
+
+def kept_images(folder: Path) -> list[str]:
+    applied = read_applied(folder)
+    return [] if applied is None else applied.warnings
 
 
 def replace_topology(folder: Path, topology: Topology) -> None:

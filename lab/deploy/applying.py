@@ -18,6 +18,7 @@ from coordinator.store.group_properties import GROUP, RESOURCE
 from coordinator.store.group_rows import CONFIGURATION, MACHINE, default_name
 from lab.deploy.applied import Applied
 from lab.deploy.form_disks import with_retry
+from lab.deploy.program_sources import REBUILT, find_changed_sources, read_files
 from lab.deploy.provisioning import CONTENT_STEPS, Provisioner
 from lab.errors import LabError
 from lab.polling import until
@@ -60,7 +61,9 @@ class Applier:
         """Return the changes that were applied. The others are in `applied.problems`."""
         applied = self.applied
         await self._forget_absent_vms()
-        changes = sorted(self._changes(), key=_rank)
+        changes = self._changes()
+        changes += await self._changed_sources({change.path for change in changes})
+        changes.sort(key=_rank)
         done = []
         problems = []
         for change in changes:
@@ -77,7 +80,7 @@ class Applier:
             self.save(applied)
             done.append(change)
         applied.problems = problems
-        self.save(applied if problems else None)
+        self.save(applied if problems or applied.warnings else None)
         return done
 
     def _changes(self) -> list[Change]:
@@ -88,6 +91,29 @@ class Applier:
             if name in self._topology.vms
         ]
         return compare(self.applied.settings, wanted) + unfinished
+
+    async def _changed_sources(self, known: set[tuple[str, ...]]) -> list[Change]:
+        """Return the edited files, and warn of rebuilt images, which no existing VM can take."""
+        self.applied.warnings = []
+        edited = []
+        for change in await find_changed_sources(self._api, self._topology):
+            name = change.path[1]
+            if change.path in known or ("vms", name) in known:
+                continue
+            if change.verb != REBUILT:
+                edited.append(change)
+                continue
+            self.applied.replaceable_vms.append(name)
+            self.applied.warnings.append(f"warning: {change}: {self._image_advice(name)}")
+            self._tell(self.applied.warnings[-1])
+        return edited
+
+    def _image_advice(self, name: str) -> str:
+        return (
+            f"{name} keeps the old image, because that shares a disk with its data. To keep the "
+            "data, add a VM of another name for the new image. To give it up, run "
+            f"{_command('vm stop', name)}, {_command('vm delete', name)} and {self.again}"
+        )
 
     async def _forget_absent_vms(self) -> None:
         """Let a VM count as new if it was never created, or was deleted to be replaced."""
@@ -251,8 +277,33 @@ class Applier:
             with contextlib.suppress(RequestRefused):
                 await self._api.patch(path("vms", name), edited)
                 return
+        await self._patch_vm(change, {key: edited[key]})
+
+    async def _set_program(self, change: Change) -> None:
+        name, key = change.path[1:3]
+        await self._require_vm(name)
+        entry = change.path[-1]
+        if key == "command":
+            await self._patch_vm(change, {key: change.now or []})
+        elif change.now is None:
+            await self._patch_vm(change, {f"remove_{key}": [entry]})
+        elif key == "files":
+            await self._patch_vm(change, {key: read_files(name, {entry: change.now})})
+        else:
+            await self._patch_vm(change, {key: {entry: change.now}})
+
+    async def _advise_new_image(self, change: Change) -> None:
+        if change.before is None or change.now is None:
+            await self._advise_replacement(change)
+        name = change.path[1]
+        await self._require_vm(name)
+        self.applied.replaceable_vms.append(name)
+        raise LabError(f"only a new VM takes this from the file: {self._image_advice(name)}")
+
+    async def _patch_vm(self, change: Change, body: dict[str, Any]) -> None:
+        name = change.path[1]
         try:
-            await self._api.patch(path("vms", name), {key: edited[key]})
+            await self._api.patch(path("vms", name), body)
         except RequestRefused as refusal:
             if refusal.code == ErrorCode.FIXED_SETTING:
                 await self._advise_replacement(change)
@@ -357,6 +408,8 @@ _STEPS: Mapping[str, Callable[[Applier, Change], Awaitable[None]]] = {
     "vhds": Applier._refuse,
     **{f"vms.*.{key}": Applier._set_vm for key in SETTINGS},
     **{f"vms.*.{key}": Applier._set_role for key in ROLE_KEYS},
+    **{f"vms.*.{key}": Applier._set_program for key in ("env", "command", "files")},
+    "vms.*.container_image": Applier._advise_new_image,
     "vms.*.node": Applier._require_node,
     "vms.*.start": Applier._require_power,
     "vms.* added": Applier._create_vm,

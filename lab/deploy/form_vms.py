@@ -14,6 +14,7 @@ from cli.io.client import Client
 from cli.paths import path
 from coordinator.store.group_rows import CONFIGURATION, MACHINE, default_name
 from lab.deploy.form_disks import with_retry
+from lab.deploy.program_sources import read_files
 from lab.errors import LabError
 from lab.polling import Poll, until
 from lab.topology.memory import (
@@ -33,7 +34,7 @@ from protocol.workload import find_unused_option
 
 ONLINE_TIMEOUT_S = 120.0
 POLL_INTERVAL_S = 0.02
-APPLIED_LATER = {"checkpoints", "disk", "disks", *ROLE_KEYS}
+APPLIED_LATER = {"checkpoints", "disk", "disks", "files", *ROLE_KEYS}
 """The keys of a VM that the request that creates it does not take as they are."""
 
 
@@ -155,6 +156,8 @@ async def _create(api: Client, name: str, vm: Vm, row: VmData | None) -> VmData:
     if row is None:
         body = vm.model_dump(exclude_defaults=True, exclude=APPLIED_LATER)
         body |= {"name": name, "disks": [vm.disk] if vm.disk else []}
+        if vm.files:
+            body["files"] = read_files(name, vm.files)
         row = await api.post("/vms", {**body, "start": vm.start and not _starts_later(vm)})
     if row["wish"] == "on":  # a VM is started only once it is complete
         return row

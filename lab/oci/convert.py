@@ -16,12 +16,14 @@ from typing import IO
 
 from cli.docker_commands import FOLDER_VARIABLE
 from lab.oci.archive import DAMAGE, SAVE_AGAIN, Archive, SavedImage, decompressed
+from lab.oci.cache_limit import IMAGE_NAME, mark_used, read_limit_bytes, trim_cache
 from lab.oci.config import describe
 from lab.oci.ext4 import write_file_system
 from lab.oci.layers import CHUNK_BYTES, IMAGE_BYTES_MAX, UnpackedLayers
 from lab.oci.tree import BadImage
 from linux_image.io.cache import Note, print_note
 from protocol.container_image import DESCRIPTION_FILE, DISK_FILE, ContainerImage
+from protocol.io.image_claims import CLAIMS_FOLDER
 from protocol.io.user_cache import NoCache, cache_folder, locked
 from protocol.records import to_plain
 from protocol.units import exact_size, format_size
@@ -46,7 +48,9 @@ def convert(path: str, note: Note = print_note) -> Path:
     """Return the folder of the converted image, which `path` may be already. Raises `BadImage`."""
     with _explained(path):
         if _is_converted(Path(path)):
+            mark_used(Path(path))
             return Path(path).absolute()
+        limit_bytes = read_limit_bytes()
         with _open_archive(path) as archive:
             image = archive.find_image()
             folder = images_folder() / f"{image.digest[:32]}-{VERSION}"
@@ -54,7 +58,18 @@ def convert(path: str, note: Note = print_note) -> Path:
                 if not _is_converted(folder):
                     note(f"converting {image.name} to a disk in {folder} (once)")
                     _build(archive, image, folder, note)
+                mark_used(folder)
+            trim_cache(folder.parent, limit_bytes, note)
             return folder
+
+
+def is_source_of(path: str, disk: str) -> bool:
+    """Return False if the converted image that had `disk` is another. Raises `BadImage`."""
+    named = IMAGE_NAME.fullmatch(Path(disk).parent.name)
+    if named is None or not Path(path).is_file():
+        return True
+    with _explained(path), _open_archive(path) as archive:
+        return archive.find_image().digest.startswith(named[1])
 
 
 def exposed_ports(path: str) -> tuple[int, ...]:
@@ -145,6 +160,7 @@ def _build(archive: Archive, image: SavedImage, folder: Path, note: Note) -> Non
             path.chmod(0o600)
             with path.open("rb") as file:
                 os.fsync(file.fileno())
+        (result / CLAIMS_FOLDER).mkdir(mode=0o700)
         shutil.rmtree(folder, ignore_errors=True)  # one of its files was deleted
         result.rename(folder)
     finally:

@@ -20,6 +20,7 @@ from lab.topology.uplinks import check_uplinks
 from lab.topology.wires import check_paths, check_switches, check_wires
 from protocol.names import PAGE_BYTES, Fill, LinuxGuest, VmSpec
 from protocol.naming import name_key
+from protocol.program_files import check_image_paths
 from protocol.units import exact_size, plural
 from protocol.vm_settings.table import with_spec_values
 from protocol.windows.cloud_witness import witness_name
@@ -309,7 +310,11 @@ def _check_guest(topology: "Topology", name: str) -> Iterator[Problem]:
         unused, reason = ["workload", "fill", "memory_in_use"], "runs Linux: remove the key"
     for key in (key for key in unused if key in given):
         yield (*place, key), f"{key} does not apply to VM {name!r}, which {reason}"
-    for key in ("env", "command"):
+    try:
+        check_image_paths(vm.files or ())
+    except ValueError as error:
+        yield (*place, "files"), f"files of VM {name!r}: {error}"
+    for key in ("env", "command", "files"):
         if key in given and not vm.container_image:
             yield (*place, key), f"{key} of VM {name!r} is for an image: add container_image"
     if given.get("generation") == 2 and not topology.supports(Feature.GENERATION_2):

@@ -222,6 +222,11 @@ class Vm(Clustered):
     command: CommandLine | None = Field(
         default=None, description="Replaces the image's command.", exclude_if=_is_none
     )
+    files: dict[str, str] | None = Field(
+        default=None,
+        description="Files to put into the image: each path there, with a file of this machine.",
+        exclude_if=_is_none,
+    )
     ports: Ports | None = Field(
         default=None,
         description="A Linux guest's TCP ports. Default: those that its image exposes.",
@@ -523,12 +528,18 @@ def load_stored_topology(path: Path, *, personality: str | None = None) -> Topol
 
 def _resolve_files(vm: Vm, topology_path: Path) -> Vm:
     """Make the paths of a VM's files absolute. They are relative to the topology file."""
-    resolved = {"workload": resolve_trace(vm.workload, topology_path.parent)}
+    resolved: dict[str, object] = {"workload": resolve_trace(vm.workload, topology_path.parent)}
     for key in VM_FILE_KEYS:
         if (given := getattr(vm, key)) and not is_windows_path(given):
-            file = topology_path.parent / os.path.expanduser(given)  # noqa: PTH111 - Path's may raise
-            resolved[key] = os.path.abspath(file)  # noqa: PTH100 - a link must stay a link
+            resolved[key] = _absolute(given, topology_path)
+    if vm.files:
+        resolved["files"] = {at: _absolute(file, topology_path) for at, file in vm.files.items()}
     return vm.model_copy(update=resolved)
+
+
+def _absolute(given: str, topology_path: Path) -> str:
+    file = topology_path.parent / os.path.expanduser(given)  # noqa: PTH111 - Path's may raise
+    return os.path.abspath(file)  # noqa: PTH100 - a link must stay a link
 
 
 def builtin_names() -> tuple[str, ...]:

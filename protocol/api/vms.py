@@ -113,6 +113,7 @@ class StoredVm(VmSettings):
     disk_image: Annotated[str | None, "the file from which its first disk was made"]
     container_image: Annotated[str | None, "the name of the container image that it runs"]
     command: Annotated[list[str] | None, "that image's entry point, with its arguments"]
+    files: Annotated[dict[str, str], "the paths of the files that were put in, each with a digest"]
     boot: Annotated[str | None, "kernel or disk; null for a synthetic guest"]
     drives: Annotated[list[VmDrive], "its hard drives, then its DVD drives"]
     boot_devices: Annotated[list[str], "the boot order, also if it is the default"]
@@ -179,7 +180,8 @@ class Vm(StoredVm):
     ]
     running: bool
     holds: list[str]
-    ready: Annotated[bool | None, "the guest has booted, and its ports listen; null if unknown"]
+    ready: Annotated[bool | None, "the guest has booted, and a port listens; null if unknown"]
+    listening: Annotated[list[str], "the keys of `ports` that have begun to listen since the boot"]
     guest_contact: Annotated[
         str | None, "Ok, NoContact, LostCommunication or Paused; null if it is off or saved"
     ]

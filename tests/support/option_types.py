@@ -24,6 +24,12 @@ TYPES = {
 }
 WITH_UNITS = ("delta", "rate", "downtime")
 FILES = ("kernel", "initrd", "disk_image", "container_image")
+PROGRAM_TYPES = {
+    "env": "Mapping[str, str] | Sequence[str] | None",
+    "command": "str | Sequence[str] | None",
+    "ports": "Sequence[int | str] | None",
+    "files": "Mapping[str, str | os.PathLike[str] | bytes] | None",
+}
 OTHER_VM_NAMES = """\
     # The names of topologies and of `hvlab vm create`
     disk: str | int | Sequence[str | int] | None
@@ -41,6 +47,8 @@ OTHER_VM_NAMES = """\
 
 
 def annotation(name, schema):
+    if name in PROGRAM_TYPES:
+        return PROGRAM_TYPES[name]
     if name in FILES:
         return "str | os.PathLike[str] | None"
     if name in WITH_UNITS:

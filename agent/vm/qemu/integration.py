@@ -1,13 +1,15 @@
 """The host's side of a Linux guest's integration services.
 
-Once a second, `/etc/integration` of the built-in image writes two lines to the start of its RAM:
+Once a second, `/etc/integration` of the built-in image writes three lines to the start of its RAM:
 
 ```text
 hvlab-is1 <tab> beat <tab> addresses <tab> host name <tab> beat <newline>
-ready <tab> 1 if /run/ready exists, else 0 <tab> beat <newline>
+ready <tab> 1 once a declared port listens, or if it has none; else 0 <tab> beat <newline>
+ports <tab> those that have begun to listen <tab> beat <newline>
 ```
 
 A guest that booted before 0.7.0 writes only the first, and agents of that time read only that.
+One of 0.7.0 writes two, and is ready once all of its ports listen.
 
 Linux does not use that page, and the firmware overwrites it at each boot. The line is saved and
 migrated with the memory, and needs no device, so the guest's device state does not depend on it.
@@ -19,13 +21,14 @@ from dataclasses import replace
 
 from protocol.messages.power import NO_CONTACT, GuestHeartbeat, GuestReport
 
-LINE_BYTES_MAX = 1024
+LINE_BYTES_MAX = 2048
 LOST_AFTER_S = 10.0
 """The heartbeat is lost when the guest has had this much time to run, and has not sent one."""
 
 _MAGIC = b"hvlab-is1\t"
 _LINE = re.compile(re.escape(_MAGIC) + rb"(\d+)\t([^\t]*)\t([^\n]{0,64})\t\1\n")
 _READY_LINE = re.compile(_LINE.pattern + rb"ready\t([01])\t\1\n")
+_PORTS_LINE = re.compile(_READY_LINE.pattern + rb"ports\t((?: \d{1,5})*)\t\1\n")
 _SAMPLE_MAX_S = 2.0
 """A longer time between samples is cut to this: the whole node may have stood still."""
 
@@ -55,11 +58,13 @@ class IntegrationMonitor:
         elif (match := _LINE.match(line)) and match[1] != self._beat:
             self._beat, self._silent_s = match[1], 0.0
             is_ready = read_readiness(line)
+            listed = _PORTS_LINE.match(line)
             self.report = GuestReport(
                 GuestHeartbeat.OK,
                 name=_printable(match[3]),
                 addresses=_addresses(match[2]),
                 is_ready=self.report.is_ready if is_ready is None else is_ready,  # a torn read
+                ports=tuple(map(int, listed[5].split())) if listed else self.report.ports,
             )
         elif self._beat:
             allowed_s = min(ran_s - last_ran_s, _SAMPLE_MAX_S) * (1 - throttle)
@@ -71,7 +76,7 @@ class IntegrationMonitor:
 
 
 def read_readiness(lines: bytes) -> bool | None:
-    """Return whether the guest's ports listen, or None if it has booted and does not say."""
+    """Return whether the guest is ready, or None if it has booted and does not say."""
     if match := _READY_LINE.match(lines):
         return match[4] == b"1"
     return None if _LINE.match(lines) else False

@@ -13,6 +13,7 @@ import typer
 from cli.command import api_command
 from cli.commands.vm import adapters, drives, power, roles, save, settings, storage, transfer
 from cli.commands.vm import disks as disk_commands
+from cli.commands.vm.program_options import CommandLine, Env, Files, program_fields
 from cli.commands.vm.setting_options import Given, parse_settings, setting_options
 from cli.errors import EXIT_OK, RequestRefused, UsageError
 from cli.listing import After, InState, Limit, Listing, OnNode, Pattern
@@ -21,7 +22,6 @@ from cli.render import tables
 from cli.results import MemoryWatch, OperationFailed, watch_memory
 from cli.session import Command, Data, NoWait, Session, examples
 from cli.waiting import wait_for_checkpoint_job, wait_for_vm
-from protocol.container_image import parse_command, parse_environment
 from protocol.error_codes import ErrorCode
 from protocol.guest_ports import parse_ports
 from protocol.names import PAGE_BYTES, Fill
@@ -228,18 +228,9 @@ def create(
             help="Run this image, a file from docker save or podman save, in a Linux guest.",
         ),
     ] = None,
-    env: Annotated[
-        list[str] | None,
-        typer.Option(metavar="NAME=VALUE", help="Add to the image's environment. Can be repeated."),
-    ] = None,
-    command_line: Annotated[
-        str | None,
-        typer.Option(
-            "--command",
-            metavar="TEXT",
-            help="Replace the image's command. Quotes group words; no shell runs it.",
-        ),
-    ] = None,
+    env: Env = None,
+    command_line: CommandLine = None,
+    files: Files = None,
     port: Annotated[
         list[str] | None,
         typer.Option(
@@ -345,9 +336,8 @@ def create(
     body |= parse_settings(stored_settings)
     body |= {"disk_kind": "dynamic"} if dynamic_disks else {}
     body |= {"parents": parent} if parent else {}
+    body |= program_fields(env, command_line or None, files)
     try:
-        body |= {"env": parse_environment(env)} if env else {}
-        body |= {"command": parse_command(command_line)} if command_line else {}
         body |= {"ports": parse_ports(port)} if port else {}
     except ValueError as error:
         raise UsageError(str(error)) from None
@@ -355,6 +345,8 @@ def create(
     async def command(session: Session) -> int:
         if unused := find_unused_option(parse_workload(workload), body.get("disks", ())):
             session.stderr.print(f"Warning: {unused}.", soft_wrap=True)
+        if files:
+            body["files"] = session.pack_files(body["files"])
         if container_image is not None:
             body["container_image"] = session.convert_container_image(container_image)
         if guest is GuestKind.LINUX and not (kernel or boot is BootSource.DISK):

@@ -5,11 +5,12 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from cli.command import api_command
+from cli.commands.vm.program_options import CommandLine, Env, Files, program_fields
 from cli.commands.vm.setting_options import Given, parse_settings, setting_options
 from cli.errors import EXIT_OK, UsageError
 from cli.paths import path
 from cli.render import tables
-from cli.session import Command, Session, examples
+from cli.session import Command, Data, Session, examples
 from protocol.vm_settings.table import SETTINGS
 
 if TYPE_CHECKING:
@@ -26,6 +27,17 @@ def change(
     no_switch: Annotated[
         bool, typer.Option("--no-switch", help="Disconnect the VM from its virtual switch.")
     ] = False,
+    env: Env = None,
+    remove_env: Annotated[
+        list[str] | None,
+        typer.Option(metavar="NAME", help="Undo --env for this variable. Can be repeated."),
+    ] = None,
+    command_line: CommandLine = None,
+    files: Files = None,
+    remove_files: Annotated[
+        list[str] | None,
+        typer.Option(metavar="PATH", help="Undo --files for this path. Can be repeated."),
+    ] = None,
     **settings: Given,
 ) -> Command:
     """Change the settings of a VM.
@@ -35,11 +47,16 @@ def change(
     """
     if no_switch and settings["switch"] is not None:
         raise UsageError("--switch cannot be combined with --no-switch")
-    body = parse_settings(settings | {"switch": ""} if no_switch else settings)
+    body: Data = parse_settings(settings | {"switch": ""} if no_switch else settings)
+    body |= program_fields(env, command_line, files)
+    body |= {"remove_env": remove_env} if remove_env else {}
+    body |= {"remove_files": remove_files} if remove_files else {}
     if not body:
         raise UsageError("nothing to change: pass an option such as --memory or --switch")
 
     async def command(session: Session) -> int:
+        if files:
+            body["files"] = session.pack_files(body["files"])
         row: Vm = await session.api.patch(path("vms", name), body)
         session.show(row, lambda: [tables.vm(row)])
         return EXIT_OK

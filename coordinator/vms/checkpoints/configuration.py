@@ -26,7 +26,7 @@ KEPT_SETTINGS = (
 
 def held_spec(spec: VmSpec, saved: SavedState | None) -> VmSpec:
     """Return `spec` with all adapters listed, because a plain one's MAC address is not sent."""
-    return replace(spec, saved=saved, adapters=adapters_of(spec), mac="")
+    return replace(spec, saved=saved, adapters=adapters_of(spec), mac="", image_defaults=None)
 
 
 def held_settings(vm: VmRow) -> tuple[tuple[str, str], ...]:
@@ -54,6 +54,7 @@ def applied_spec(spec: VmSpec, checkpoint: Checkpoint) -> VmSpec:
     )
     identity = ("seed", "home", "folder", "address", "import_id", "has_layers", "saved")
     old = replace(checkpoint.spec, disks=disks, **{name: getattr(spec, name) for name in identity})
+    old = replace(old, image_defaults=spec.image_defaults)
     return with_adapters(old, adapters_of(old))
 
 

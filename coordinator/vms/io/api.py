@@ -4,6 +4,7 @@ import asyncio
 import os
 import secrets
 from dataclasses import replace
+from http import HTTPStatus
 
 from coordinator.drives.firmware import generation_problem
 from coordinator.drives.slots import first_dvd_slot
@@ -21,10 +22,17 @@ from coordinator.io.api.route import (
 )
 from coordinator.status.io.list_schemas import VmsQuery
 from coordinator.status.io.listing import list_vms
+from coordinator.storage.vm import disk_images
 from coordinator.vms.create_request import CreateVm
 from coordinator.vms.io.creation_schemas import CreateBody
 from coordinator.vms.io.merging import delete_after_merge
-from coordinator.vms.io.programs import apply_container_image, forwards_of
+from coordinator.vms.io.programs import (
+    apply_container_image,
+    find_defaults,
+    forwards_of,
+    read_program_change,
+    with_program,
+)
 from coordinator.vms.io.schemas import (
     DefaultPaths,
     DefaultPathsBody,
@@ -39,11 +47,12 @@ from coordinator.vms.lifecycle import DeleteVm, StartVm, StopVm
 from coordinator.vms.reconfigure import MoveStoppedVm, RenameVm, SetDefaultPaths, SetVm
 from coordinator.vms.roles import SetVmRole
 from protocol.api.vms import Vm
-from protocol.container_image import Program
+from protocol.container_image import ContainerImage
 from protocol.error_codes import ErrorCode
 from protocol.errors import Refused
 from protocol.io.boot_files import check_boot_files
 from protocol.io.disk_image import inspect_image
+from protocol.io.image_claims import claim_image, release_image
 from protocol.names import (
     NO_VOLUME,
     PAGE_BYTES,
@@ -59,7 +68,12 @@ from protocol.names import (
 from protocol.units import exact_size
 from protocol.vm_settings.adapter_list import with_adapters, with_new_adapter
 from protocol.vm_settings.drives import DvdDrive
-from protocol.vm_settings.table import GENERATED_SETTINGS, StoredSettings, with_spec_values
+from protocol.vm_settings.table import (
+    GENERATED_SETTINGS,
+    SETTINGS,
+    StoredSettings,
+    with_spec_values,
+)
 from protocol.workload import BUILTIN_TRACES, LINUX_WORKLOAD
 
 
@@ -90,24 +104,39 @@ class VmHandlers:
         if body.boot == "disk" and not (body.disk_image or body.attach or body.parents):
             message = "There is nothing on the disk to boot: give a disk image, or attach a disk."
             return error(ErrorCode.BAD_GUEST, message)
-        program = None
+        image = None
         try:
             if folder := body.container_image:
-                body, program = await asyncio.to_thread(apply_container_image, body, folder)
+                body, image = await asyncio.to_thread(apply_container_image, body, folder)
             if body.disk_image:
                 body = await asyncio.to_thread(_with_disk_for_image, body, body.disk_image)
+            request = create_vm_request(body, image)
         except Refused as refused:
             return error(ErrorCode.BAD_DISK_IMAGE, refused.message)
         if body.start and (refusal := await self._check_boot_files(body.kernel, body.initrd)):
             return refusal
-        request = create_vm_request(body, program)
         if body.workload.trace and body.guest != "linux":
             folders = self._core.snapshot.state.config.node_folders
             if refusal := await asyncio.to_thread(_check_trace, request.spec, folders):
                 return refusal
         if call.query.dry_run:
             return await self._core.dry_run(request)
-        return with_vm(self._core, await self._core.ask(request, CREATED), body.name)
+        return with_vm(self._core, await self._create(request, body.disk_image), body.name)
+
+    async def _create(self, request: CreateVm, disk_image: str | None) -> Reply:
+        """Keep a converted image in the cache, unless the VM is known to need it no longer."""
+        if not disk_image:
+            return await self._core.ask(request, CREATED)
+        claim = await asyncio.to_thread(claim_image, disk_image)
+        reply = await self._core.ask(request, CREATED)
+        row = self._core.snapshot.state.cache.vms.get(request.vm)
+        if row is None:
+            may_need_image = reply.status >= HTTPStatus.INTERNAL_SERVER_ERROR
+        else:
+            may_need_image = disk_images.pending_step(row.spec) is not None
+        if not may_need_image:
+            await asyncio.to_thread(release_image, claim)
+        return reply
 
     async def _check_boot_files(self, kernel: str | None, initrd: str | None) -> Reply | None:
         """Refuse a start that would fail on every node, if the nodes use this machine's files."""
@@ -130,8 +159,12 @@ class VmHandlers:
         """Change the settings of a VM."""
         body: VmSettingsBody = call.body
         vm = VmName(call.path_params["vm"])
-        request = SetVm(vm, body.model_dump(exclude_none=True))
-        if not request.changes:
+        program = read_program_change(body)
+        if program is not None and (row := self._core.snapshot.vm(vm)) and row["disk_image"]:
+            defaults = await asyncio.to_thread(find_defaults, row["disk_image"])
+            program = replace(program, defaults=defaults)
+        request = SetVm(vm, body.model_dump(include=set(SETTINGS), exclude_none=True), program)
+        if not request.changes and program is None:
             fields = ", ".join(VmSettingsBody.model_fields)
             message = f"There is nothing to change: give one of {fields}."
             return error(ErrorCode.BAD_REQUEST, message)
@@ -217,8 +250,8 @@ def check_guest(body: CreateBody) -> Reply | None:
     if body.guest != "linux" and (body.container_image or body.ports):
         message = "A container image and ports are for Linux guests: set guest to linux."
         return error(ErrorCode.BAD_GUEST, message)
-    if (body.env or body.command) and not body.container_image:
-        message = "An environment and a command are for a container image: name one."
+    if (body.env or body.command or body.files) and not body.container_image:
+        message = "An environment, a command and files are for a container image: name one."
         return error(ErrorCode.BAD_GUEST, message)
     other_sources = (body.kernel, body.initrd, body.disk_image, body.attach, body.parents)
     if body.container_image and (any(other_sources) or body.boot == "disk"):
@@ -272,7 +305,7 @@ def _with_disk_for_image(body: CreateBody, path: str) -> CreateBody:
     return body if body.disks else body.model_copy(update={"disks": [size_bytes]})
 
 
-def create_vm_request(body: CreateBody, program: Program | None = None) -> CreateVm:
+def create_vm_request(body: CreateBody, image: ContainerImage | None = None) -> CreateVm:
     """Build the core request for a new VM, with a random seed if the body has none."""
     spec = VmSpec(
         body.memory,
@@ -291,7 +324,9 @@ def create_vm_request(body: CreateBody, program: Program | None = None) -> Creat
         guest = replace(guest, disk_image=body.disk_image or "", boot=body.boot)
         workload = LINUX_WORKLOAD if body.workload.name == "idle" else body.workload
         spec = replace(spec, guest=guest, workload=workload, fill=Fill.ZERO)
-        spec = replace(spec, ports=forwards_of(body), program=program)
+        spec = replace(spec, ports=forwards_of(body))
+    if image is not None:
+        spec = with_program(spec, body, image)
     spec = _with_adapters(body, spec)
     node = None if body.node is None else NodeName(body.node)
     vm, disk = VmName(body.name), body.disk_resource or ""

@@ -58,6 +58,11 @@ Environment = Annotated[
 Ports = Annotated[tuple[int, ...], BeforeValidator(parse_ports)]
 
 
+class FileBody(Body):
+    gzip: str = Field(description="the content, compressed with gzip and encoded in base64")
+    executable: bool = Field(False, description="true or false")
+
+
 @with_settings(GENERATED_SETTINGS, request_field)
 class CreateBody(Body):
     name: LongName = Field(description="1 to 100 printable characters, such as sql01")
@@ -154,4 +159,7 @@ class CreateBody(Body):
     )
     ports: Ports | None = Field(
         None, description="a list of a Linux guest's TCP ports (default: those of its image)"
+    )
+    files: dict[str, FileBody] | None = Field(
+        None, description="an object with the files to put in, by their absolute paths in the image"
     )

@@ -1,23 +1,31 @@
-"""Turns a new VM's container image and ports into parts of its specification."""
+"""Turns a VM's container image, files and ports into parts of its specification."""
 
+import contextlib
 import errno
 import json
 import socket
+from collections.abc import Mapping
+from dataclasses import replace
 from pathlib import Path
 
-from coordinator.vms.io.creation_schemas import CreateBody
-from protocol.container_image import DESCRIPTION_FILE, DISK_FILE, ContainerImage, Program
+from coordinator.vms.io.creation_schemas import CreateBody, FileBody
+from coordinator.vms.io.schemas import VmSettingsBody
+from coordinator.vms.program_changes import ProgramChange
+from protocol.container_image import DESCRIPTION_FILE, DISK_FILE, ContainerImage
 from protocol.errors import Refused
 from protocol.guest_ports import Forward, assign_forwards, parse_ports
 from protocol.io.disk_image import inspect_image
+from protocol.names import VmSpec
+from protocol.program_files import ProgramFile
 from protocol.records import from_plain
+from protocol.schema import STRING_CHARS_MAX
 from protocol.units import exact_size
 
 _UNUSED_LOOPBACK_ADDRESS = "127.255.255.254"
 
 
-def apply_container_image(body: CreateBody, folder: str) -> tuple[CreateBody, Program]:
-    """Return the body with the image's disk and ports, and the program. Raises `Refused`."""
+def apply_container_image(body: CreateBody, folder: str) -> tuple[CreateBody, ContainerImage]:
+    """Return the body with the image's disk and ports, and its defaults. Raises `Refused`."""
     image = _read_description(folder)
     name = image.program.image
     disk = f"{folder}/{DISK_FILE}"
@@ -31,8 +39,42 @@ def apply_container_image(body: CreateBody, folder: str) -> tuple[CreateBody, Pr
         ports = parse_ports(image.ports) if body.ports is None else body.ports
     except ValueError as error:
         raise Refused(f"The exposed ports of {name} cannot be used: {error}.") from None
+    return body.model_copy(update={"disk_image": disk, "ports": ports}), image
+
+
+def with_program(spec: VmSpec, body: CreateBody, image: ContainerImage) -> VmSpec:
+    """Raises `Refused`."""
     program = image.program_with(body.env or {}, body.command or ())
-    return body.model_copy(update={"disk_image": disk, "ports": ports}), program
+    # Defaults that the VM replaces may be too long for a message.
+    texts = (*image.command, *image.program.environment)
+    fits = all(len(text) <= STRING_CHARS_MAX for text in texts)
+    defaults = replace(image, ports=()) if fits else None
+    return replace(spec, program=program, program_files=_files(body.files), image_defaults=defaults)
+
+
+def read_program_change(body: VmSettingsBody) -> ProgramChange | None:
+    change = ProgramChange(
+        environment=tuple((body.env or {}).items()),
+        removed_variables=tuple(body.remove_env or ()),
+        command=body.command,
+        files=_files(body.files),
+        removed_files=tuple(body.remove_files or ()),
+    )
+    return change if change.describe() else None
+
+
+def find_defaults(disk_image: str) -> ContainerImage | None:
+    """Return the defaults of the converted image that has this disk, if it still exists."""
+    with contextlib.suppress(Refused):
+        return _read_description(str(Path(disk_image).parent))
+    return None
+
+
+def _files(given: Mapping[str, FileBody] | None) -> tuple[ProgramFile, ...]:
+    return tuple(
+        ProgramFile.from_gzip(path, file.gzip, is_executable=file.executable)
+        for path, file in (given or {}).items()
+    )
 
 
 def _read_description(folder: str) -> ContainerImage:

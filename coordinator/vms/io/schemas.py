@@ -15,6 +15,7 @@ from coordinator.io.api.models import (
 )
 from coordinator.io.api.setting_fields import with_settings
 from coordinator.storage.vm.memory import SHUTDOWN_TIMEOUT_S
+from coordinator.vms.io.creation_schemas import CommandLine, Environment, FileBody
 from protocol.vm_settings.table import SETTINGS
 
 
@@ -71,6 +72,20 @@ class HighAvailabilityReport(Answered):
 @with_settings(SETTINGS.values(), optional_field)
 class VmSettingsBody(Body):
     """The settings to change. One that is missing or null keeps its value."""
+
+    env: Environment | None = Field(
+        None, description="an object with text values, which are set in the program's environment"
+    )
+    remove_env: list[str] | None = Field(
+        None, description="a list of variables, which get the image's value or none"
+    )
+    command: CommandLine | None = Field(
+        None, description="a list of arguments; an empty one restores the image's command"
+    )
+    files: dict[str, FileBody] | None = Field(
+        None, description="an object with the files to add or replace, by their paths in the image"
+    )
+    remove_files: list[str] | None = Field(None, description="a list of such paths")
 
 
 class TransferAsked(Answered):

@@ -25,6 +25,7 @@ LINUX_KEYS = (
     "container_image",
     "env",
     "command",
+    "files",
     "ports",
 )
 NOT_LOCAL: dict[str, object] = {

@@ -7,12 +7,14 @@ import subprocess
 
 import pytest
 
-from hvlab import Lab, Refused
+from hvlab import CommandFailed, Failed, Lab, NotSeen, Refused
 from hvlab._failure_report import sections
+from lab.deploy.applied import kept_images
 from lab.oci.convert import VARIABLE
 from linux_image.io.cache import require_image
+from protocol.io.image_claims import CLAIMS_FOLDER
 from tests.live.wires import needs_rights
-from tests.support.container_images import entry, folder, save_image
+from tests.support.container_images import entry, folder, save_image, symlink
 from tests.support.needs import needs_linux_guest, needs_program
 
 pytestmark = [
@@ -31,9 +33,11 @@ nodes: {node1: {memory: 1GiB}, node2: {memory: 1GiB}}
 san: {luns: [{name: data1, size: 2GiB, use: volume}]}
 """
 TEXT = 'a "b" $(c) `d` \\ é,\n;'
+ODD_PATH = "/new folder/$(a) 'é'"
+CLOSED_PORT = 5443
 SERVER = b"""
 if [ -e stopped ]; then echo "stopped by $(cat stopped)" >/dev/stderr; exit 3; fi
-trap 'echo INT >stopped; exit' INT
+trap 'echo INT >stopped; exit 0' INT
 printf '%s|' "$(id -u)" "$PWD" "$TEXT" "$2" >index.html
 echo serving >/dev/stdout
 httpd -f -p "$1" &
@@ -50,7 +54,7 @@ def image(tmp_path, monkeypatch):
     files = [entry("busybox", busybox, mode=0o755), entry("server", SERVER), folder("srv", uid=70)]
     return save_image(
         tmp_path / "app.tar",
-        [files],
+        [[*files, symlink("link", "../../srv")]],
         Entrypoint=["/busybox", "sh", "/server"],
         Cmd=["81"],
         ExposedPorts={"81/tcp": {}},
@@ -82,7 +86,8 @@ async def test_program_runs_as_given_stops_cleanly_and_fails_with_its_output(ima
                 container_image=image,
                 env={"TEXT": TEXT},
                 command=shlex.join([str(port), TEXT]),
-                ports=[port],
+                ports=[port, CLOSED_PORT],
+                files={ODD_PATH: TEXT.encode(), "/link/tool": b"#!/busybox sh\nexit 255"},
                 disk="512MiB",
                 resource={"RestartAction": 0},
             )
@@ -90,6 +95,10 @@ async def test_program_runs_as_given_stops_cleanly_and_fails_with_its_output(ima
         free_mib = (await lab.ssh("app", "df -m /data")).stdout.split()[-3]
         assert int(free_mib) > 450
         assert "serving" in dict(sections(lab))["console of app"]
+        assert (await lab.vm("app")).ready
+        with pytest.raises(NotSeen, match=f"(?s)not listen on port {CLOSED_PORT}.*serving"):
+            await lab.wait_for_port("app", CLOSED_PORT, within_s=0)
+        await check_commands_and_files(lab, port)
 
         await lab.run("vm", "shut-down", "app")
         await lab.run("vm", "start", "app", no_wait=True)
@@ -97,6 +106,57 @@ async def test_program_runs_as_given_stops_cleanly_and_fails_with_its_output(ima
         seen = await lab.expect(lambda now: now.vms["app"].state == "Failed", within_s=240)
         assert "status 3" in seen.vms["app"].reason
         assert "stopped by INT" in seen.vms["app"].reason
+        assert (await lab.output("app")).splitlines() == [
+            "hvlab: the program starts",
+            "serving",
+            "hvlab: the program exited with status 0 in a shutdown",
+            "hvlab: the program starts",
+            "stopped by INT",
+            "hvlab: the program exited with status 3",
+        ]
+
+
+async def check_commands_and_files(lab, port):
+    script = """printf '%s|' "$(id -u)" "$PWD" "$TEXT" "$1"; cat "$2" >&2; /srv/tool"""
+    with pytest.raises(CommandFailed) as failure:
+        await lab.exec("app", ["/busybox", "sh", "-c", script, "sh", TEXT, ODD_PATH])
+    assert failure.value.result.stdout == f"70|/srv|{TEXT}|{TEXT}|"
+    assert failure.value.result.stderr == TEXT
+    assert failure.value.result.exit_code == 255
+
+    succeeds_next_time = "/busybox sh -c '[ -e tried ] && echo again >index.html || ! : >tried'"
+    assert await page(await lab.wait_for_port("app", port, command=succeeds_next_time)) == "again\n"
+
+
+async def test_up_follows_edits_and_a_wait_ends_with_the_boot(image, tmp_path):
+    script = tmp_path / "server.sh"
+    script.write_text("echo first $TEXT")
+    vm = "{memory: 128MiB, container_image: app.tar, env: [TEXT=one], files: {/server: server.sh}}"
+    topology = tmp_path / "lab.yaml"
+    topology.write_text(f"{TOPOLOGY}vms: {{app: {vm}}}")
+    async with Lab(topology=topology) as lab:
+        with pytest.raises(Failed, match=r"first one\n.*status 0"):
+            await lab.wait_for_port("app", 81)
+
+        script.write_text("echo second $TEXT $1; sh -c 'kill -ILL $$'; exit $?")
+        await lab.run("up", topology)
+        topology.write_text(topology.read_text().replace("[TEXT=one]", "[TEXT=two], command: word"))
+        await lab.run("up", topology)
+        await lab.run("vm", "start", "app")
+        with pytest.raises(Failed, match=r"SIGILL.*processor: Xeon E5-2600 v3.*second two word"):
+            await lab.wait_for_port("app", 81)
+
+        await lab.run("vm", "stop", "app")
+        old_disk = (await lab.run("vm", "show", "app"))["disk_image"]
+        assert not list(tmp_path.glob(f"converted/*/{CLAIMS_FOLDER}/*"))
+        save_image(image, [[entry("new")]], Cmd=["/new"])
+        await lab.run("up", topology)
+        assert "app keeps the old image" in kept_images(lab.logs.parent)[0]
+        await lab.run("vm", "delete", "app")
+        topology.write_text(topology.read_text().replace("word", "word, start: false"))
+        await lab.run("up", topology)
+        assert (await lab.run("vm", "show", "app"))["disk_image"] != old_disk
+        assert not kept_images(lab.logs.parent)
 
 
 @needs_rights

@@ -1,15 +1,20 @@
 """The list of a Linux guest's devices."""
 
 import socket
+from collections.abc import Mapping
+from pathlib import Path
 
 from agent.network.io.switch_link import SwitchStarter
+from agent.vm.qemu.io.console_log import ConsoleLog
 from agent.vm.qemu.io.device import Device, DeviceContext
 from agent.vm.qemu.io.disk import Disks
 from agent.vm.qemu.io.dvd import DvdDrives
 from agent.vm.qemu.io.linked_device import LinkedDevice
 from agent.vm.qemu.io.nic import NetworkAdapter
 from agent.vm.qemu.io.program import ProgramSettings
+from agent.vm.qemu.program_output import BOOTED, RESTORED
 from protocol.errors import Refused
+from protocol.names import VmName
 from protocol.vm_settings.adapter_list import adapters_of
 
 
@@ -19,7 +24,32 @@ class SerialPort(LinkedDevice):
     def __init__(self, context: DeviceContext) -> None:
         switch, has_address = context.config.vm_switch, bool(context.config.spec.address)
         connect = SwitchStarter(switch).connect if switch is not None and has_address else None
-        super().__init__(context, socket.SOCK_STREAM, connect, context.console.feed)
+        super().__init__(context, socket.SOCK_STREAM, connect, self._on_output)
+        self._context = context
+        self._log: ConsoleLog | None = None
+        config = context.config
+        if switch is not None and config.spec.program is not None:
+            vm_folder = config.spec.folder_of(VmName(config.name))
+            self._log = ConsoleLog(Path(switch.socket).parent, vm_folder, config.spec.seed)
+            if not config.is_incoming:
+                self._log.add(BOOTED if config.boot else RESTORED)
+
+    def _on_output(self, output: bytes) -> None:
+        self._context.console.feed(output)
+        if self._log is not None:
+            self._log.add(output)
+
+    def service(self, ready: Mapping[int, int]) -> None:
+        super().service(ready)
+        self._flush_log()
+
+    def on_stopped(self) -> None:
+        super().on_stopped()
+        self._flush_log()
+
+    def _flush_log(self) -> None:
+        if self._log is not None and self._context.has_lease():
+            self._log.flush()
 
     def arguments(self) -> list[str]:
         return ["-chardev", f"socket,id=serial,fd={self.qemu_fd}", "-serial", "chardev:serial"]

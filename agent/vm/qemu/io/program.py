@@ -1,36 +1,48 @@
 """Tells the built-in guest its ports, and the program of its container image."""
 
+import mmap
 import os
 
 from agent.vm.qemu.io.device import Device, DeviceContext
-from linux_image.io.cache import require_image
-from linux_image.runtime import runtime_config
+from linux_image.io.cache import LinuxImage, require_image
+from linux_image.runtime import files_archive, runtime_config
 from protocol.errors import Refused
 from protocol.io.kernel import memfd_create
 from protocol.vm_switch import host_label
 
+_PROGRAM = "opt/hvlab/program"
+_FILES = "opt/hvlab/files"
+
 
 class ProgramSettings(Device):
-    """Numbers go on the kernel's command line, and the user's text into a firmware file."""
+    """Numbers go on the kernel's command line, and the user's text into firmware files."""
 
     def __init__(self, context: DeviceContext) -> None:
         self._spec = context.config.spec
-        self._fds: list[int] = []
-        if self._spec.program is None:
+        self._fds: dict[str, int] = {}
+        program = self._spec.program
+        files = self._spec.program_files
+        if program is None:
             return
-        if "crun" not in (image := require_image()).packages:
+        image = require_image()
+        if "crun" not in image.packages or (files and not _unpacks_files(image)):
             raise Refused(
-                f"The Linux guest image in {image.folder} is too old to run a container image: "
+                f"The Linux guest image in {image.folder} is too old to run this container image: "
                 "run hvlab image build --force."
             )
-        fd = memfd_create("program")
-        os.write(fd, runtime_config(self._spec.program, host_label(context.config.name)))
-        self._fds.append(fd)
+        self._add(_PROGRAM, runtime_config(program, host_label(context.config.name), files))
+        if files:
+            self._add(_FILES, files_archive(program, files))
+
+    def _add(self, name: str, content: bytes) -> None:
+        self._fds[name] = memfd_create("program")
+        os.write(self._fds[name], content)
 
     def arguments(self) -> list[str]:
-        if not self._fds:
-            return []
-        return ["-fw_cfg", f"name=opt/hvlab/program,file=/proc/self/fd/{self._fds[0]}"]
+        words = []
+        for name, fd in self._fds.items():
+            words += ["-fw_cfg", f"name={name},file=/proc/self/fd/{fd}"]
+        return words
 
     def kernel_arguments(self) -> list[str]:
         spec = self._spec
@@ -45,8 +57,14 @@ class ProgramSettings(Device):
         return words
 
     def child_fds(self) -> list[int]:
-        return self._fds
+        return list(self._fds.values())
 
     def on_spawned(self) -> None:
-        for fd in self._fds:
+        for fd in self._fds.values():
             os.close(fd)
+
+
+def _unpacks_files(image: LinuxImage) -> bool:
+    """An image that the user has named may have the scripts of an earlier release."""
+    with image.initrd.open("rb") as file, mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ) as data:
+        return data.find(_FILES.encode()) >= 0

@@ -42,6 +42,7 @@ from agent.vm.qemu.io.devices import create_devices
 from agent.vm.qemu.io.monitor import Event, MonitorClosed, Request
 from agent.vm.qemu.io.process import QemuProcess
 from agent.vm.qemu.io.state_transfer import StateTransfer
+from agent.vm.qemu.program_exit import describe_exit
 from agent.vm.throttle import CpuThrottle
 from linux_image.runtime import EXIT_RECORD, read_exit
 from protocol.errors import ClusterError, Refused
@@ -557,9 +558,7 @@ class QemuWorker:
         status, output = read_exit(bytes(self._shared.memory.view[EXIT_RECORD]))
         if not status:
             return self._report_exit(EXIT_DONE, POWERED_OFF)
-        tail = ConsoleTail()
-        tail.feed(output)
-        reason = f"The program exited with status {status}. {tail.describe()}"
+        reason = describe_exit(status, output, self._config.spec.processor)
         return self._report_exit(EXIT_FAILED, reason)
 
     def _report_exit(self, status: int, reason: str) -> int:

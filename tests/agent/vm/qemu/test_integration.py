@@ -77,3 +77,13 @@ def test_readiness_is_unknown_for_a_guest_of_an_earlier_release(rest, is_ready):
     lines = line(7).replace(b"rest", rest)
 
     assert IntegrationMonitor().sample(lines, 0, 0, 0).is_ready is is_ready
+
+
+@pytest.mark.parametrize(
+    ("rest", "ports"),
+    [(b"ports\t 22 81\t7\n", (22, 81)), (b"ports\t\t7\n", ()), (b"ports\t 22\t6\n", None)],
+)
+def test_ports_count_only_with_the_current_beat(rest, ports):
+    lines = b"hvlab-is1\t7\t\tweb\t7\nready\t1\t7\n" + rest
+
+    assert IntegrationMonitor().sample(lines, 0, 0, 0).ports == ports

@@ -1,0 +1,90 @@
+"""Changes the environment, the command and the files of a VM's program."""
+
+from dataclasses import dataclass, replace
+
+from coordinator import preconditions
+from coordinator.requests import Declined
+from coordinator.store.rows import VmRow
+from coordinator.txn.state import CoreState
+from protocol.container_image import ContainerImage, Program
+from protocol.error_codes import ErrorCode
+from protocol.errors import Refused
+from protocol.names import VmSpec
+from protocol.program_files import ProgramFile
+from protocol.revisions import revision_of
+
+
+@dataclass(frozen=True, slots=True)
+class ProgramChange:
+    """What is not named stays. An empty command and a removed variable return to the image's."""
+
+    environment: tuple[tuple[str, str], ...] = ()
+    removed_variables: tuple[str, ...] = ()
+    command: tuple[str, ...] | None = None
+    files: tuple[ProgramFile, ...] = ()
+    removed_files: tuple[str, ...] = ()
+    defaults: ContainerImage | None = None
+    """The converted image's, for a VM of 0.7.0, which has not stored them."""
+
+    def describe(self) -> list[str]:
+        """Name what changes, without the values, which may be secret."""
+        parts = {
+            "env": bool(self.environment or self.removed_variables),
+            "command": self.command is not None,
+            "files": bool(self.files or self.removed_files),
+        }
+        return [name for name, is_changed in parts.items() if is_changed]
+
+
+def with_program_change(state: CoreState, vm: VmRow, change: ProgramChange) -> VmRow | Declined:
+    """Return the changed VM. A change without effect is accepted in any state."""
+    if vm.spec.program is None:
+        message = f"VM {vm.name} runs no container image: leave out env, command and files."
+        return Declined(ErrorCode.BAD_GUEST, message)
+    defaults = vm.spec.image_defaults or change.defaults
+    try:
+        program = _changed_program(vm.spec.program, change, defaults)
+    except Refused as refused:
+        return Declined(ErrorCode.BAD_GUEST, refused.message)
+    files = {file.path: file for file in vm.spec.program_files}
+    for path in change.removed_files:
+        files.pop(path, None)
+    files |= {file.path: file for file in change.files}
+    spec = replace(vm.spec, program=program, program_files=tuple(files.values()))
+    if spec == vm.spec:
+        return vm
+    changeable = preconditions.vm_to_change(state, vm.name, "its environment, command or files")
+    if isinstance(changeable, Declined):
+        return changeable
+    return _check_coordinators(state) or replace(vm, spec=spec)
+
+
+def _changed_program(old: Program, change: ProgramChange, image: ContainerImage | None) -> Program:
+    """Raises `Refused`."""
+    if image is None:
+        if change.command is not None or change.removed_variables:
+            raise Refused(
+                f"The VM is from hvlab 0.7.0, and the defaults of its image {old.image} are no "
+                "longer in the cache: run hvlab image convert on that image's file."
+            )
+        return ContainerImage(old, (), ()).program_with(dict(change.environment), ())
+    kept = [
+        entry
+        for entry in old.environment
+        if entry.partition("=")[0] not in change.removed_variables
+    ]
+    base = replace(image.program, environment=(*image.program.environment, *kept))
+    command = old.arguments[len(base.arguments) :] if change.command is None else change.command
+    return replace(image, program=base).program_with(dict(change.environment), command)
+
+
+def _check_coordinators(state: CoreState) -> Declined | None:
+    """A coordinator of 0.7.0 would give the new program to the VM's checkpoints too."""
+    for other in state.control_plane.coordinators:
+        if other.revision < revision_of(VmSpec, "program_files"):
+            message = (
+                f"Coordinator {other.name} is too old for a program that changes: upgrade it, and "
+                "start it once."
+            )
+            return Declined(ErrorCode.OLD_AGENT, message, is_lab_limit=True)
+    return None

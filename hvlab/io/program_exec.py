@@ -1,0 +1,54 @@
+"""Runs a command inside a VM's container, with the user, folder and environment of its program."""
+
+import json
+import shlex
+from collections.abc import Sequence
+
+from hvlab.errors import Inconclusive, Refused, is_expected
+from hvlab.io.ssh import run_ssh
+from hvlab.remoting import CommandResult
+
+__tracebackhide__ = is_expected
+
+COMMAND_BYTES_MAX = 8000
+"""The guest's ssh server takes 9,000, which include the script."""
+
+_STATUS = "hvlab-exec-status "
+"""Follows the command's stderr, because ssh takes an exit code of 255 for its own."""
+
+# It is sent with each command, so that it also works in a guest that an earlier release has booted.
+_SCRIPT = rf"""
+until [ -e /run/status ] || crun state program 2>/dev/null | grep -q '"running"'; do sleep 1; done
+[ ! -e /run/status ] || {{ printf '{_STATUS}none' >&2; exit; }}
+printf '{{"args": %s, ' "$arguments" >/run/exec-$$
+sed 's/^.*\], "env": /"env": /; s/, "linux": {{.*//' /run/config.json >>/run/exec-$$
+crun --cgroup-manager=disabled exec --process /run/exec-$$ program
+printf '{_STATUS}%s;' $? >&2
+rm /run/exec-$$
+"""
+
+
+def exec_script(command: str | Sequence[str]) -> str:
+    """Return the script for `run_in_program`. Raises ValueError or TypeError."""
+    words = shlex.split(command) if isinstance(command, str) else list(command)
+    if not all(isinstance(word, str) for word in words):
+        raise TypeError(f"invalid command {command!r}: expected a string, or a list of strings")
+    if not words or not words[0] or "\0" in "".join(words):
+        raise ValueError(f"invalid command {command!r}: expected a program's name, and no NUL")
+    quoted = shlex.quote(json.dumps(words, ensure_ascii=False))
+    if len(quoted.encode()) > COMMAND_BYTES_MAX:
+        raise ValueError(
+            f"the command has more than {COMMAND_BYTES_MAX} bytes: put long text into a file"
+        )
+    return f"arguments={quoted}{_SCRIPT}"
+
+
+async def run_in_program(lab: str, vm: str, script: str, within_s: float) -> CommandResult:
+    result = await run_ssh(lab, vm, script, within_s)
+    before, has_ended, after = result.stderr.rpartition(_STATUS)
+    status, _, late = after.partition(";")
+    if not has_ended:
+        raise Inconclusive(f"the command in {vm} ended without a status: {result.stderr.strip()}")
+    if not status.isdecimal():
+        raise Refused(f"the program of {vm} has exited: see await lab.output({vm!r})")
+    return CommandResult(stdout=result.stdout, stderr=before + late, exit_code=int(status))

@@ -1,0 +1,107 @@
+"""The environment, the command and the files of a program change while its VM is off."""
+
+import base64
+import gzip
+from dataclasses import replace
+
+import pytest
+
+from coordinator.store.serialization import with_fields_of, without_fields_of
+from coordinator.vms.create_request import CreateVm
+from coordinator.vms.program_changes import ProgramChange
+from coordinator.vms.reconfigure import SetVm
+from protocol.container_image import ContainerImage, Program
+from protocol.names import LinuxGuest, VmSpec
+from protocol.program_files import CONTENT_BYTES_MAX, FILES_MAX, ProgramFile
+from protocol.records import from_plain, to_plain
+from protocol.workload import LINUX_WORKLOAD
+from tests.coordinator.builders import MIB, spec
+from tests.coordinator.driver import formed
+from tests.coordinator.operating import accepted, refusal
+
+
+def file(path, content=b""):
+    text = base64.b64encode(gzip.compress(content, mtime=0)).decode()
+    return ProgramFile.from_gzip(path, text, is_executable=False)
+
+
+IMAGE = ContainerImage(Program("app:1", ("entry",), ("A=image",), "/", 0, 0, (), 15), ("run",), ())
+SPEC = replace(
+    spec(128 * MIB),
+    guest=LinuxGuest(),
+    workload=LINUX_WORKLOAD,
+    program=IMAGE.program_with({"A": "1", "B": "2"}, ["own"]),
+    program_files=(file("/a"),),
+    image_defaults=IMAGE,
+)
+
+
+def with_vm(wanted=SPEC, start=False):
+    world = formed("abc")
+    for agent in world.core.state.agents:
+        agent.hello = replace(agent.hello, linux_problem="")
+    accepted(world, CreateVm("app", wanted, "a", start), 2)
+    return world
+
+
+def change(**fields):
+    return SetVm("app", {}, ProgramChange(**fields))
+
+
+def stored(world):
+    return world.core.state.cache.vms["app"].spec
+
+
+def test_what_is_not_named_stays():
+    world = with_vm()
+
+    accepted(world, change(environment=(("B", "3"),), files=(file("/b"),)), 1)
+
+    assert stored(world).program == IMAGE.program_with({"A": "1", "B": "3"}, ["own"])
+    assert list(world.vm("app")["files"]) == ["/a", "/b"]
+
+
+def test_what_is_removed_returns_to_the_image():
+    world = with_vm()
+
+    accepted(world, change(removed_variables=("A", "B"), command=(), removed_files=("/a",)), 1)
+
+    assert stored(world).program == IMAGE.program_with({}, ())
+    assert not stored(world).program_files
+
+
+def test_running_vm_is_refused():
+    assert refusal(with_vm(start=True), change(command=("new",))).code == "vm-on"
+
+
+def test_vm_of_an_earlier_release_needs_the_defaults_for_its_command():
+    world = with_vm(replace(SPEC, image_defaults=None))
+
+    assert "image convert" in refusal(world, change(command=("new",))).message
+    accepted(world, change(command=("new",), defaults=IMAGE), 1)
+    assert world.vm("app")["command"] == ["entry", "new"]
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [
+        *({"files": (file(path),)} for path in ("b", "/", "/../b", "/proc/b", "/a/b", "/b\0")),
+        {"files": (file("/b", bytes(CONTENT_BYTES_MAX + 1)),)},
+        {"files": tuple(file(f"/{number}") for number in range(FILES_MAX))},
+        {"files": (ProgramFile("/b", ("text",), False),)},
+        {"environment": (("A", "x" * 5000),)},
+    ],
+)
+def test_bad_input_changes_nothing(fields):
+    world = with_vm()
+    before = stored(world)
+
+    assert refusal(world, change(command=("new",), **fields)).code == "bad-guest"
+    assert stored(world) == before
+
+
+@pytest.mark.parametrize("held", [SPEC, replace(SPEC, program=IMAGE.program, program_files=())])
+def test_stored_checkpoint_keeps_its_own_program(held):
+    data = without_fields_of(SPEC, to_plain(held))
+
+    assert from_plain(VmSpec, with_fields_of(SPEC, data)) == held
