@@ -1,5 +1,6 @@
 """Changes the environment, the command and the files of a VM's program."""
 
+import json
 from dataclasses import dataclass, replace
 
 from coordinator import preconditions
@@ -11,7 +12,11 @@ from protocol.error_codes import ErrorCode
 from protocol.errors import Refused
 from protocol.names import VmSpec
 from protocol.program_files import ProgramFile
+from protocol.records import to_plain
 from protocol.revisions import revision_of
+
+HELD_BYTES_MAX = 128 << 10
+"""For the programs in a VM's checkpoints. Its row must fit into a copy of the database."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,7 +61,26 @@ def with_program_change(state: CoreState, vm: VmRow, change: ProgramChange) -> V
     changeable = preconditions.vm_to_change(state, vm.name, "its environment, command or files")
     if isinstance(changeable, Declined):
         return changeable
-    return _check_coordinators(state) or replace(vm, spec=spec)
+    changed = replace(vm, spec=spec)
+    return _check_coordinators(state) or check_held_programs(changed) or changed
+
+
+def check_held_programs(vm: VmRow) -> Declined | None:
+    """Decline if the row could become too large, with any one of the checkpoints applied.
+
+    A checkpoint takes room there only for a program or files that differ from the VM's.
+    """
+    specs = [vm.spec, *(checkpoint.spec for checkpoint in vm.checkpoints.tree.checkpoints)]
+    programs = tuple(spec.program for spec in specs)
+    files = tuple(spec.program_files for spec in specs)
+    held = [to_plain(values) for values in (programs, files) if len(set(values)) > 1]
+    if len(json.dumps(held)) <= HELD_BYTES_MAX:
+        return None
+    message = (
+        f"VM {vm.name} and its checkpoints would hold more than {HELD_BYTES_MAX >> 10} KiB of "
+        "differing files and variables: use smaller ones, or export and delete a checkpoint."
+    )
+    return Declined(ErrorCode.TOO_MANY_CHECKPOINTS, message, is_lab_limit=True)
 
 
 def _changed_program(old: Program, change: ProgramChange, image: ContainerImage | None) -> Program:

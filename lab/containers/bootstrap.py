@@ -13,6 +13,7 @@ from lab.containers.addressing import STATE
 from lab.deploy.applied import Applied, read_applied, write_applied
 from lab.deploy.applying import Applier
 from lab.deploy.form_vms import Journal
+from lab.deploy.program_sources import find_changed_sources
 from lab.deploy.provisioning import Note, Provisioner, has_cluster
 from lab.deploy.san import lun_ids
 from lab.deploy.settling import read_lab_missing, until_settled
@@ -78,7 +79,9 @@ async def form_once(
     journal = FolderJournal(progress)
     applied = None if folder is None else read_applied(folder)
     if FINISHED in journal and applied is None:
-        return
+        if folder is None or not await _has_changed_sources(url, topology):
+            return
+        applied = Applied(settings_of(topology))
     await _until_started(url, topology, FIRST_START_TIMEOUT_S)
     api = Client(url, timeout_s=API_TIMEOUT_S)
     provisioner = _provisioner(api, topology, note, journal)
@@ -89,6 +92,12 @@ async def form_once(
         await _finish_first_start(provisioner)
     if folder is not None and applied is not None:
         await _apply_changes(provisioner, applied, folder)
+
+
+async def _has_changed_sources(url: str, topology: Topology) -> bool:
+    with contextlib.suppress(CliError):  # there is no leader, or no cluster
+        return bool(await find_changed_sources(Client(url, timeout_s=API_TIMEOUT_S), topology))
+    return False
 
 
 async def _after_first_start(provisioner: Provisioner, applied: Applied) -> Applied | None:

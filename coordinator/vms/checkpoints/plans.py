@@ -19,6 +19,7 @@ from coordinator.txn.writer import VmControl, WriteSet
 from coordinator.vms import vm_checks
 from coordinator.vms.checkpoints import configuration, workers
 from coordinator.vms.checkpoints.endings import with_tree
+from coordinator.vms.program_changes import check_held_programs
 from protocol.checkpoints.jobs import PREPARATION, Job, JobKind
 from protocol.checkpoints.tree import CHECKPOINTS_MAX, Checkpoint
 from protocol.error_codes import ErrorCode
@@ -184,7 +185,7 @@ class CreateCheckpointPlan(_CheckpointPlan[CreateCheckpoint]):
     """Checkpoint-VM. A VM that is saved keeps its memory in any type of checkpoint."""
 
     def job(self, state: CoreState, vm: VmRow, blank: Job) -> Job | Declined:
-        if refusal := self._check(vm):
+        if refusal := self._check(vm) or check_held_programs(vm):
             return refusal
         saved, memory = vm.spec.saved, self.body.memory
         if vm.live and (vm.settings.checkpoint_type == "Standard" if memory is None else memory):

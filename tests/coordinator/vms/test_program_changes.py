@@ -2,14 +2,16 @@
 
 import base64
 import gzip
+import random
 from dataclasses import replace
 
 import pytest
 
 from coordinator.store.serialization import with_fields_of, without_fields_of
 from coordinator.vms.create_request import CreateVm
-from coordinator.vms.program_changes import ProgramChange
+from coordinator.vms.program_changes import ProgramChange, check_held_programs
 from coordinator.vms.reconfigure import SetVm
+from protocol.checkpoints.tree import Checkpoint
 from protocol.container_image import ContainerImage, Program
 from protocol.names import LinuxGuest, VmSpec
 from protocol.program_files import CONTENT_BYTES_MAX, FILES_MAX, ProgramFile
@@ -105,3 +107,14 @@ def test_stored_checkpoint_keeps_its_own_program(held):
     data = without_fields_of(SPEC, to_plain(held))
 
     assert from_plain(VmSpec, with_fields_of(SPEC, data)) == held
+
+
+def test_large_files_of_many_checkpoints_fit_only_while_they_are_the_same():
+    large = replace(SPEC, program_files=(file("/a", random.Random(0).randbytes(30_000)),))
+    vm = with_vm(large).core.state.cache.vms["app"]
+    held = tuple(Checkpoint(number, "c", 0.0, large) for number in range(1, 9))
+    tree = replace(vm.checkpoints.tree, checkpoints=held)
+    vm = replace(vm, checkpoints=replace(vm.checkpoints, tree=tree))
+
+    assert check_held_programs(vm) is None
+    assert check_held_programs(replace(vm, spec=SPEC)).code == "too-many-checkpoints"

@@ -35,6 +35,7 @@ VM_MEASUREMENTS = {
     "guest_name",
     "heartbeat",
     "holds",
+    "listening",
     "memory_assigned_bytes",
     "memory_demand_bytes",
     "memory_status",
