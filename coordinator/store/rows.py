@@ -495,14 +495,17 @@ class VmRow(Record):
     def data(self) -> dict[str, Any]:
         data: dict[str, Any] = form_of(VmRow).write(self)
         if has_fields_stored_once(self.spec) and "checkpoints" in data:
-            data["checkpoints"] = without_fields_of(self.spec, data["checkpoints"])
+            data["checkpoints"], differences = without_fields_of(self.spec, data["checkpoints"])
+            if differences:
+                data["checkpoint_programs"] = differences
         return data
 
     @classmethod
     def read(cls, data: Mapping[str, Any]) -> Self:
         row: Self = form_of(cls).read(data)
         if has_fields_stored_once(row.spec) and "checkpoints" in data:
-            whole = with_fields_of(row.spec, data["checkpoints"])
+            differences = data.get("checkpoint_programs", {})
+            whole = with_fields_of(row.spec, data["checkpoints"], differences)
             row = form_of(cls).read({**data, "checkpoints": whole})
         return row
 

@@ -102,47 +102,54 @@ StoredSpec = Annotated[VmSpec, Form(spec_data, read_spec)]
 
 
 def has_fields_stored_once(spec: VmSpec) -> bool:
-    """Released coordinators refuse these in a checkpoint, which has them only if they differ."""
+    """Released coordinators refuse these in a checkpoint's specification."""
     return bool(spec.workload.others or spec.ports or spec.program)
 
 
-def without_fields_of(spec: VmSpec, data: Any) -> Any:
-    """Return the plain data of a VM's checkpoints without what they share with its `spec`."""
-    shared = _fields_stored_once(spec)
+def without_fields_of(spec: VmSpec, data: Any) -> tuple[Any, Data]:
+    """Return the plain data of a VM's checkpoints without those fields.
 
-    def strip(held: dict[str, Any]) -> None:
+    The second value has those that differ from `spec`, by their place in the data.
+    """
+    shared = _program_fields(spec)
+    differences: dict[str, dict[str, Any]] = {}
+
+    def strip(place: str, held: dict[str, Any]) -> None:
         held["workload"].pop("others", None)
+        held.pop("ports", None)
         held.pop("image_defaults", None)
         held.setdefault("program_files", [])
         for key, value in shared.items():
-            if held.get(key, value) == value:
-                held.pop(key, None)
+            if (own := held.pop(key, value)) != value:
+                differences.setdefault(place, {})[key] = own
 
-    return _with_changed_specs(data, strip)
+    return _with_changed_specs(data, strip), differences
 
 
-def with_fields_of(spec: VmSpec, data: Any) -> Any:
+def with_fields_of(spec: VmSpec, data: Any, differences: Data) -> Any:
     """Reverse `without_fields_of`."""
-    shared = _fields_stored_once(spec)
+    shared = _program_fields(spec)
 
-    def complete(held: dict[str, Any]) -> None:
+    def complete(place: str, held: dict[str, Any]) -> None:
         held["workload"]["others"] = to_plain(spec.workload.others)
-        for key, value in shared.items():
-            held.setdefault(key, value)
+        held["ports"] = to_plain(spec.ports)
+        held |= shared | differences.get(place, {})
 
     return _with_changed_specs(data, complete)
 
 
-def _fields_stored_once(spec: VmSpec) -> dict[str, Any]:
-    return {key: to_plain(getattr(spec, key)) for key in ("ports", "program", "program_files")}
+def _program_fields(spec: VmSpec) -> dict[str, Any]:
+    return {"program": to_plain(spec.program), "program_files": to_plain(spec.program_files)}
 
 
-def _with_changed_specs(data: Any, change: Callable[[dict[str, Any]], None]) -> Any:
+def _with_changed_specs(
+    data: Any, change: Callable[[str, dict[str, Any]], None], place: str = ""
+) -> Any:
     if isinstance(data, list | tuple):
-        return [_with_changed_specs(item, change) for item in data]
+        return [_with_changed_specs(item, change, f"{place}/{at}") for at, item in enumerate(data)]
     if not isinstance(data, dict):
         return data
-    copy = {key: _with_changed_specs(value, change) for key, value in data.items()}
+    copy = {key: _with_changed_specs(item, change, f"{place}/{key}") for key, item in data.items()}
     if "workload" in copy:
-        change(copy)
+        change(place, copy)
     return copy

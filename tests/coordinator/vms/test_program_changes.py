@@ -7,15 +7,14 @@ from dataclasses import replace
 
 import pytest
 
-from coordinator.store.serialization import with_fields_of, without_fields_of
+from coordinator.store.rows import VmRow
 from coordinator.vms.create_request import CreateVm
 from coordinator.vms.program_changes import ProgramChange, check_held_programs
 from coordinator.vms.reconfigure import SetVm
 from protocol.checkpoints.tree import Checkpoint
 from protocol.container_image import ContainerImage, Program
-from protocol.names import LinuxGuest, VmSpec
+from protocol.names import LinuxGuest
 from protocol.program_files import CONTENT_BYTES_MAX, FILES_MAX, ProgramFile
-from protocol.records import from_plain, to_plain
 from protocol.workload import LINUX_WORKLOAD
 from tests.coordinator.builders import MIB, spec
 from tests.coordinator.driver import formed
@@ -44,6 +43,13 @@ def with_vm(wanted=SPEC, start=False):
         agent.hello = replace(agent.hello, linux_problem="")
     accepted(world, CreateVm("app", wanted, "a", start), 2)
     return world
+
+
+def with_checkpoints(current, specs):
+    vm = with_vm(current).core.state.cache.vms["app"]
+    held = tuple(Checkpoint(number, "c", 0.0, each) for number, each in enumerate(specs, start=1))
+    tree = replace(vm.checkpoints.tree, checkpoints=held)
+    return replace(vm, checkpoints=replace(vm.checkpoints, tree=tree))
 
 
 def change(**fields):
@@ -104,17 +110,14 @@ def test_bad_input_changes_nothing(fields):
 
 @pytest.mark.parametrize("held", [SPEC, replace(SPEC, program=IMAGE.program, program_files=())])
 def test_stored_checkpoint_keeps_its_own_program(held):
-    data = without_fields_of(SPEC, to_plain(held))
+    vm = with_checkpoints(SPEC, [SPEC, held])
 
-    assert from_plain(VmSpec, with_fields_of(SPEC, data)) == held
+    assert VmRow.read(vm.data()) == vm
 
 
 def test_large_files_of_many_checkpoints_fit_only_while_they_are_the_same():
     large = replace(SPEC, program_files=(file("/a", random.Random(0).randbytes(30_000)),))
-    vm = with_vm(large).core.state.cache.vms["app"]
-    held = tuple(Checkpoint(number, "c", 0.0, large) for number in range(1, 9))
-    tree = replace(vm.checkpoints.tree, checkpoints=held)
-    vm = replace(vm, checkpoints=replace(vm.checkpoints, tree=tree))
+    vm = with_checkpoints(large, [large] * 8)
 
     assert check_held_programs(vm) is None
     assert check_held_programs(replace(vm, spec=SPEC)).code == "too-many-checkpoints"
