@@ -121,6 +121,7 @@ tests/lab/rehearsal/live/test_command.py:
 # The same example project, with another setting of PostgreSQL, and with a replica.
 tests/live/manual/test_postgres_example.py:
   - "*[rows_are_lost_without_fsync]"
+  - "*[promoted_replica_lacks_*]"
 
 # The VM switch applies these faults alike on both fabrics. `make test` checks its delays and rates in virtual time.
 tests/live/linux/test_linux_link_faults.py:

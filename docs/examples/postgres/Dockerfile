@@ -7,7 +7,8 @@ USER postgres
 ENV PATH=/usr/lib/postgresql/15/bin:$PATH PGDATA=/var/lib/postgresql/data
 RUN initdb --encoding UTF8 \
     && echo "listen_addresses = '*'" >>$PGDATA/postgresql.conf \
-    && echo "host all all all trust" >>$PGDATA/pg_hba.conf
+    && echo "host all all all trust" >>$PGDATA/pg_hba.conf \
+    && echo "host replication all all trust" >>$PGDATA/pg_hba.conf
 EXPOSE 5432
 STOPSIGNAL SIGINT
 CMD ["postgres"]

@@ -37,33 +37,45 @@ def entries_of(root, name, **fields):
 def project(tmp_path_factory):
     home = tmp_path_factory.mktemp("postgres")
     version = max(Path("/usr/lib/postgresql").glob("*/bin/postgres")).parents[1]
-    server = version / "bin/postgres"
+    programs = [
+        "/bin/sh",
+        version / "bin/postgres",
+        version / "bin/psql",
+        version / "lib/libpqwalreceiver.so",
+    ]
     data = home / "data"
     initdb = [version / "bin/initdb", "--no-sync", "--no-locale", "-U", "postgres", data]
     subprocess.run([*unprivileged(home), *initdb], cwd=home, check=True)
     (data / "postgresql.conf").write_text("listen_addresses = '*'\nunix_socket_directories = ''\n")
-    (data / "pg_hba.conf").write_text("host all all all trust\n")
-    libraries = re.findall(r"/\S+", subprocess.check_output(["ldd", server], text=True))
+    (data / "pg_hba.conf").write_text("host all all all trust\nhost replication all all trust\n")
+    libraries = re.findall(r"(/\S+) \(", subprocess.check_output(["ldd", *programs], text=True))
+    binaries = sorted({*map(str, programs), *libraries})
     zones = Path("/usr/share/postgresql", version.name, "timezonesets")
     files = [
-        *(entry(path, Path(path).read_bytes(), mode=0o755) for path in (str(server), *libraries)),
+        *(entry(path, Path(path).read_bytes(), mode=0o755) for path in binaries),
         *entries_of(zones, zones),
         *entries_of(data, "data", uid=UID, mode=0o700),
-        folder(f"{version}/lib"),
     ]
     copy = shutil.copytree(EXAMPLE, home / "project")
     save_image(
         copy / "postgres.tar",
         [files],
         Cmd=["postgres"],
-        Env=[f"PATH={server.parent}", "PGDATA=/data"],
+        Env=[f"PATH={version}/bin:/bin", "PGDATA=/data"],
         ExposedPorts={"5432/tcp": {}},
         User=str(UID),
     )
     return copy
 
 
-@pytest.mark.parametrize("name", ["every_acknowledged_row_survives", "rows_are_lost_without_fsync"])
+@pytest.mark.parametrize(
+    "name",
+    [
+        "every_acknowledged_row_survives",
+        "rows_are_lost_without_fsync",
+        "promoted_replica_lacks_the_rows",
+    ],
+)
 def test_example_passes(project, tmp_path, name):
     done = subprocess.run(
         [sys.executable, "-m", "pytest", "-q", "--basetemp", tmp_path / "pytest", "-k", name],
