@@ -260,9 +260,9 @@ class Measurements:
 
     def merge_into(self, row: AttemptRow) -> AttemptRow:
         rounds = merge_rounds(row.rounds, self.rounds)
-        verified = row.verified if self.verified is None else self.verified
+        verified = joint_verdict(row.verified, self.verified)
         if self.source_digest and self.target_digest:
-            verified = self.source_digest == self.target_digest
+            verified = joint_verdict(verified, self.source_digest == self.target_digest)
         return replace(
             row,
             network=self.network or row.network,
@@ -480,3 +480,8 @@ def _loss_on_target(state: CoreState, row: AttemptRow) -> str:
     vm = state.cache.vms.get(row.vm)
     is_running = vm is not None and vm.live and vm.epoch == row.epoch + 1
     return "" if is_running else f"The guest stopped on node {row.target}."
+
+
+def joint_verdict(first: bool | None, second: bool | None) -> bool | None:
+    """Combine two comparisons of the memory. A difference stands, whichever is reported last."""
+    return first if first is False or second is None else second

@@ -18,6 +18,7 @@ from coordinator.migration.attempts import (
     Measurements,
     MigrateVmPlan,
     SaveMeasurements,
+    joint_verdict,
 )
 from coordinator.migration.estimates import EstimatePlan, Estimator, SavePrediction
 from coordinator.migration.machine import (
@@ -255,7 +256,7 @@ class Orchestrator(Component):
             measurements,
             parts=(*measurements.parts, *ended.parts),
             rounds=merge_rounds(measurements.rounds, ended.rounds),
-            verified=measurements.verified if ended.verified is None else ended.verified,
+            verified=joint_verdict(measurements.verified, ended.verified),
             reason=(ended.is_source and ended.stop_reason) or measurements.reason,
             memory_lost=measurements.memory_lost if ended.is_source else ended.stop_reason,
             fallback=fallback or measurements.fallback,

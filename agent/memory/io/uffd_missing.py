@@ -115,8 +115,12 @@ class FaultHandler:
             if faulted:
                 return faulted
 
-    def install_runs(self, runs: Runs, content: Content) -> None:
-        """Like `install`, for a page set whose pages are consecutive in `content`."""
+    def install_runs(self, runs: Runs, content: Content) -> list[int]:
+        """Like `install`, for a page set whose pages are consecutive in `content`.
+
+        Return the pages that were left alone because they existed.
+        """
+        existing = []
         requests = np.empty((len(runs), 5), np.uint64)
         before = np.cumsum(runs.counts) - runs.counts
         requests[:, 0] = self._address + runs.starts * PAGE_BYTES
@@ -131,7 +135,11 @@ class FaultHandler:
                 )
             except OSError:  # some pages already exist, or EAGAIN
                 first, count, start = int(runs.starts[at]), int(runs.counts[at]), int(before[at])
-                self.install(first, content[start : start + count])
+                copied_bytes = int(requests.view(np.int64)[at, 4])  # or a negative errno
+                for offset in range(max(0, copied_bytes) // PAGE_BYTES, count):
+                    if not self.install(first + offset, content[start + offset :][:1]):
+                        existing.append(first + offset)
+        return existing
 
     def install(self, first: int, content: Content) -> int:
         """Install pages starting at `first`, wake the waiting guest and return how many were

@@ -172,7 +172,10 @@ class PostcopyDone:
 
     attempt: AttemptId
     digest: bytes = b""
-    """The digest of the pages as they arrived, if `Reserve` asked for it."""
+    """The digest of the pages as they were installed, if `Reserve` asked for it."""
+
+    stale_pages: int = 0
+    """The pages that could not be installed, because others were in their place."""
 
 
 @dataclass(frozen=True, slots=True)

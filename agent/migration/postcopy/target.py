@@ -82,11 +82,11 @@ def step_fetching(
     match event:
         case LatePagesArrived(_, pages) if isinstance(state, Resuming) and fetch.awaits_late:
             return _on_late_pages(state, pages, order, context, now)
-        case PostcopyDone(_, digest) if isinstance(state, Resuming):
-            ended = replace(state.ended, digest=digest)
+        case PostcopyDone() if isinstance(state, Resuming):
+            ended = _with_result(state.ended, event)
             return replace(state, ended=ended, fetch=replace(fetch, is_done=True)), ()
-        case PostcopyDone(_, digest):
-            return _finish(replace(ended, digest=digest), order)
+        case PostcopyDone():
+            return _finish(_with_result(ended, event), order)
         case PostcopyConnected():
             return replace(state, fetch=replace(fetch, broken_s=None)), ()
         case PostcopyDisconnected(_, reason, is_final, left):
@@ -106,6 +106,11 @@ def step_fetching(
             reason = f"it was unreachable for {context.limits.pull_grace_s:g} s."
             return _fail_vm(state, fetch, reason, ended, order)
     return state, ()
+
+
+def _with_result(ended: Ended, done: PostcopyDone) -> Ended:
+    verified = False if done.stale_pages else ended.verified
+    return replace(ended, digest=done.digest, verified=verified)
 
 
 def _finish(ended: Ended, order: Reserve, *actions: Action) -> StepResult:

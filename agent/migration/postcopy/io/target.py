@@ -75,6 +75,12 @@ class PostcopyTarget:
         self._discard_lock = asyncio.Lock()
         self._pending_discards = 0
         self._lock = threading.Lock()
+        self._install_lock = threading.Lock()
+        """The thread of a replaced connection may still be installing the same pages."""
+
+        self._stale_count = 0
+        """Pages that counted as missing, but existed with other contents."""
+
         self._missing = np.zeros(vm.memory.pages, np.bool_)
         self._listed = no_runs()
         """The pages that were ever missing. No other entry of `_missing` is set."""
@@ -276,7 +282,7 @@ class PostcopyTarget:
                 with contextlib.suppress(OSError):  # the worker is gone, which is reported
                     self._faults.set_blocking(False)
             digest = b"" if self._digest is None else self._digest.value
-            self._post_event(PostcopyDone(self._attempt, digest))
+            self._post_event(PostcopyDone(self._attempt, digest, self._stale_count))
 
     def _receive(self, sock: socket.socket) -> None:
         """Receive batches on one connection until it ends or no page is missing."""
@@ -318,7 +324,8 @@ class PostcopyTarget:
         if wire.batch_checksum(number_bytes, content) != head.checksum:
             raise BadBatch(f"checksum mismatch in a batch of {plural(head.pages, 'page')}")
         if head.kind in (wire.Kind.PAGES, wire.Kind.ZEROS):
-            self._install(sock, numbers, content if len(content) else self._zeros[: head.pages])
+            with self._install_lock:
+                self._install(sock, numbers, content if len(content) else self._zeros[: head.pages])
         else:
             if head.kind is wire.Kind.LATE_ENDED:
                 with self._lock:
@@ -353,17 +360,19 @@ class PostcopyTarget:
                 self._post_event(LatePagesArrived(self._attempt, self._missing_count))
 
     def _install(self, sock: socket.socket, numbers: Pages, content: wire.Content) -> None:
+        new = self._missing[numbers]
         if self._faults is None:
             # There is no guest that could touch them. Do not overwrite pages that have already
             # arrived.
-            new = self._missing[numbers]
             self._array[numbers[new]] = content[new]
-        else:
-            self._faults.install_runs(runs_from_numbers(numbers), content)
+        elif existing := self._faults.install_runs(runs_from_numbers(numbers), content):
+            stale = new & np.isin(numbers, existing)
+            stale[stale] = (self._array[numbers[stale]] != content[stale]).any(axis=1)
+            self._stale_count += int(np.count_nonzero(stale))
+            new &= ~stale
         now = time.monotonic()
         if self._digest is not None:  # not from the memory, to which the guest may have written
-            installed = self._missing[numbers]
-            self._digest.update(numbers[installed], content[installed])
+            self._digest.update(numbers[new], content[new])
         with self._lock:
             self._missing_count -= int(np.count_nonzero(self._missing[numbers]))
             self._missing[numbers] = False
@@ -397,6 +406,7 @@ class PostcopyTarget:
                 "pages-pulled",
                 seconds=round(time.monotonic() - self._began_s, 3),
                 awaited=len(self._waits_s),
+                stale=self._stale_count,
             )
         self._feed(event)
         if isinstance(
