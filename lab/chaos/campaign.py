@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import itertools
 import math
+import time
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from functools import partial
@@ -12,7 +13,7 @@ from pathlib import Path
 from cli.io.runner import run
 from cli.pwsh.io.install import find_pwsh
 from lab.chaos import simulated
-from lab.chaos.episodes import generate_schedule
+from lab.chaos.episodes import EPISODE_S, generate_schedule
 from lab.chaos.live_actions import Need
 from lab.chaos.shrinking import shrink_episodes, shrink_schedule
 from lab.containers.temporary_lab import has_etcd_and_powershell
@@ -41,6 +42,9 @@ REPRODUCTION_SEEDS = 10
 RUN_DURATION_S = 120.0
 """The maximum duration of one run."""
 
+OVERHEAD_S = 20.0
+"""The usual time to start a lab, to finish its last episode, and to check and stop it."""
+
 
 def run_simulated_campaign(
     seed: int, minutes: float, processes: int
@@ -53,39 +57,70 @@ def run_simulated_campaign(
     return count, map_seeds(run_seed, range(seed, seed + count), min(processes, count))
 
 
+class TimeBudget:
+    """Divides a campaign's time among its labs, including their starts and ends."""
+
+    def __init__(self, total_s: float) -> None:
+        self._remaining_s = total_s
+        self._overhead_s = OVERHEAD_S
+        self._reserved: dict[int, tuple[float, float]] = {}
+        """By seed: the time for the schedule, and the overhead that was expected."""
+
+    def reserve(self, seed: int) -> float | None:
+        """Return the time for a lab's schedule, or None if no episode fits. One lab always runs."""
+        duration_s = min(self._remaining_s - self._overhead_s, RUN_DURATION_S)
+        if duration_s < EPISODE_S:
+            if self._reserved:
+                return None
+            duration_s = min(self._remaining_s, EPISODE_S)
+        self._reserved[seed] = (duration_s, self._overhead_s)
+        self._remaining_s -= duration_s + self._overhead_s
+        return duration_s
+
+    def settle(self, seed: int, took_s: float) -> None:
+        duration_s, expected_s = self._reserved[seed]
+        self._remaining_s += duration_s + expected_s - took_s
+        self._overhead_s = max(OVERHEAD_S, took_s - duration_s)
+
+
 async def run_live_campaign(
-    seed: int, minutes: float, env: LiveEnvironment, at_once: int = 1, *, is_linux: bool = False
-) -> list[ChaosResult]:
+    seed: int,
+    minutes: float,
+    env: LiveEnvironment,
+    results: list[ChaosResult],
+    at_once: int = 1,
+    *,
+    is_linux: bool = False,
+) -> None:
     """Run chaos on up to `at_once` live labs concurrently, for `minutes` in total.
 
-    The first failure cancels the other runs and is the last result.
+    Each result is added to `results` as its lab ends, so an interruption loses none. The first
+    failure cancels the other runs and is the last result.
     """
-    remaining_s, seeds = minutes * MINUTE_S, itertools.count(seed)
-    results, pending = list[ChaosResult](), set[asyncio.Task[ChaosResult]]()
-    planned_s: dict[int, float] = {}
+    budget = TimeBudget(minutes * MINUTE_S)
+    pending = set[asyncio.Task[ChaosResult]]()
+    began_s: dict[int, float] = {}
     try:
-        while remaining_s > 0 or pending:
-            while remaining_s > 0 and len(pending) < at_once:
-                duration_s = min(remaining_s, RUN_DURATION_S)
-                number = next(seeds)
-                note = env.note if at_once == 1 else partial(_note_with_seed, env.note, number)
-                result = _run_seed(number, duration_s, replace(env, note=note), is_linux=is_linux)
-                planned_s[number] = duration_s
-                pending.add(asyncio.create_task(result))
-                remaining_s -= duration_s
-            finished, pending = await asyncio.wait(pending, return_when=asyncio.FIRST_COMPLETED)
-            results += sorted(
-                (task.result() for task in finished), key=lambda result: bool(result.failure)
-            )
-            for ended in results[-len(finished) :]:  # a run finishes its last episode
-                remaining_s -= max(0.0, ended.duration_s - planned_s[ended.seed])
-            if results[-1].failure:
+        while not (results and results[-1].failure):
+            while len(pending) < at_once and (duration_s := budget.reserve(seed)):
+                note = env.note if at_once == 1 else partial(_note_with_seed, env.note, seed)
+                work = _run_seed(seed, duration_s, replace(env, note=note), is_linux=is_linux)
+                pending.add(asyncio.create_task(work))
+                began_s[seed] = time.monotonic()
+                seed += 1
+            if not pending:
                 break
+            finished, pending = await asyncio.wait(pending, return_when=asyncio.FIRST_COMPLETED)
+            ended = (task.result() for task in finished)
+            for result in sorted(ended, key=lambda result: bool(result.failure)):
+                results.append(result)
+                budget.settle(result.seed, time.monotonic() - began_s[result.seed])
+                reason = failure_summary(result) if result.failure else result.doubt
+                env.note(f"seed {result.seed}: {result.verdict.value}{reason and ': '}{reason}")
     finally:
         for task in pending:
             task.cancel()
         await asyncio.gather(*pending, return_exceptions=True)
-    return results
 
 
 async def _run_seed(

@@ -9,6 +9,7 @@ from typing import Any
 from lab.chaos.intervals import Estimate, percentile, proportion, rate
 from lab.scenarios.aliases import OLD_VERBS
 from lab.scenarios.conditions import Unit, format_metric
+from lab.scenarios.expectations import Verdict
 from lab.scenarios.judged.result import ChaosResult, RunStats
 from lab.scenarios.results import worst_verdict
 from protocol.names import Outcome
@@ -19,7 +20,7 @@ CAUSES_SHOWN = 10
 HOUR_S = 3600.0
 
 
-def summarize(results: Sequence[ChaosResult]) -> dict[str, Any]:
+def summarize(results: Sequence[ChaosResult], *, is_interrupted: bool = False) -> dict[str, Any]:
     """Return the data for `--json`.
 
     Each estimate is a list of value, lower bound and upper bound.
@@ -32,8 +33,11 @@ def summarize(results: Sequence[ChaosResult]) -> dict[str, Any]:
         "repair_s": stats.failovers_s,
         "settled_s": stats.settled_s,
     }
+    verdicts = [result.verdict for result in results]
+    if is_interrupted:
+        verdicts.append(Verdict.INCONCLUSIVE)
     return {
-        "verdict": worst_verdict(result.verdict for result in results).value,
+        "verdict": worst_verdict(verdicts).value,
         "lives": len(results),
         "minutes": round(sum(result.duration_s for result in results) / 60, 1),
         "deeds": dict(stats.commands.most_common()),

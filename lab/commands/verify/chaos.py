@@ -9,7 +9,8 @@ from typing import TYPE_CHECKING, Annotated, Literal
 
 import typer
 
-from cli.errors import EXIT_OK, UsageError
+from cli.errors import EXIT_OK, Interrupted, UsageError, error_json
+from cli.io.event_loop import STOPPED
 from cli.io.runner import run
 from cli.session import Json, examples
 from lab.commands.labs import home, print_json, progress_printer
@@ -147,22 +148,32 @@ def chaos(
     is_linux = _prepare_guests(guest, schedule, backend, note)
     if seed is None and schedule is None:
         note(f"seed {(seed := secrets.randbelow(SEED_RANGE))}")
-    with contextlib.ExitStack() as stack:
-        environment = (
-            None if backend is None else stack.enter_context(lab_environment(home(), backend, note))
-        )
-        if schedule is not None:
-            runs = [campaign.replay_schedule(schedule, seed, environment)]
-        elif environment is not None:
-            live = campaign.run_live_campaign(
-                seed or 0, minutes, environment, at_once or 1, is_linux=is_linux
-            )
-            runs = run(cancel_on_signals(live))
-        else:
-            runs = run_simulated(seed or 0, minutes, at_once, as_json)
-        data = summarize(runs)
-        if runs[-1].failure:
-            data["saved"] = str(save_failure(runs[-1], environment, tries, save, note))
+    runs: list[ChaosResult] = []
+    extra: dict[str, object] = {}
+    try:
+        with contextlib.ExitStack() as stack:
+            environment = None
+            if backend is not None:
+                environment = stack.enter_context(lab_environment(home(), backend, note))
+            if schedule is not None:
+                runs.append(campaign.replay_schedule(schedule, seed, environment))
+            elif environment is not None:
+                live = campaign.run_live_campaign(
+                    seed or 0, minutes, environment, runs, at_once or 1, is_linux=is_linux
+                )
+                run(cancel_on_signals(live))
+            else:
+                run_simulated(seed or 0, minutes, at_once, runs, as_json)
+            if runs[-1].failure:
+                extra["saved"] = str(save_failure(runs[-1], environment, tries, save, note))
+    except (Interrupted, KeyboardInterrupt):
+        if runs and as_json:
+            print_json(summarize(runs, is_interrupted=True) | error_json(Interrupted(STOPPED)))
+            raise typer.Exit(Interrupted.exit_code) from None
+        if runs:
+            typer.echo("\n".join(format_summary(summarize(runs, is_interrupted=True))))
+        raise
+    data = summarize(runs) | extra
     if as_json:
         print_json(data)
     else:
@@ -241,9 +252,9 @@ def save_failure(
 
 
 def run_simulated(
-    seed: int, minutes: float, processes: int | None, as_json: bool
-) -> "list[ChaosResult]":
-    """Run the simulated seeds with a progress bar, since there may be thousands."""
+    seed: int, minutes: float, processes: int | None, results: "list[ChaosResult]", as_json: bool
+) -> None:
+    """Run the simulated seeds with a progress bar, and add each to `results` as it ends."""
     from cli.io.terminal import Terminal
     from lab.chaos import campaign
     from lab.simulation.seed_pool import collect_reports
@@ -251,7 +262,12 @@ def run_simulated(
     at_once = processes or len(os.sched_getaffinity(0))
     count, runs = campaign.run_simulated_campaign(seed, minutes, at_once)
     stderr = Terminal(stderr=True, quiet=as_json)
-    return collect_reports(campaign.until_failure(runs), count, "hvlab chaos", stderr)
+
+    def keep(result: "ChaosResult") -> "ChaosResult":
+        results.append(result)
+        return result
+
+    collect_reports(map(keep, campaign.until_failure(runs)), count, "hvlab chaos", stderr)
 
 
 @contextlib.contextmanager
