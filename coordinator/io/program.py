@@ -28,6 +28,7 @@ from coordinator.core import CoordinatorCore
 from coordinator.history.io.compaction import COMPACTION_INTERVAL_S
 from coordinator.history.io.log_rotator import rotating
 from coordinator.io.api.auth import Authenticator
+from coordinator.io.api.request_journal import RequestJournal
 from coordinator.io.api.server import ETCD, application, unavailable_application
 from coordinator.io.api.tls_listener import TlsListener
 from coordinator.leadership.io.role import RoleSwitch
@@ -147,6 +148,7 @@ async def run(settings: Settings) -> None:
             slots.of,
             authenticator,
             partial(_rejected, failures),
+            journal=stack.enter_context(contextlib.closing(RequestJournal())),
         )
         close, api = await serve_http(app, *settings.api, settings.api_tls, on_api_failure)
         stack.push_async_callback(close)

@@ -20,8 +20,17 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import pairwise
 
+import xxhash
+
 from lab.checker.finding import Counterexample, counterexample
 from lab.checker.record import Access
+
+ZEROS = frozenset(xxhash.xxh64_hexdigest(bytes(size)) for size in range(512, 2**16 + 1, 512))
+"""The values that blocks of zeros have in a live record."""
+
+
+def describe_value(value: str) -> str:
+    return "zeros" if not value or value in ZEROS else value
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,12 +70,12 @@ def find_nonlinearizable(
     if accesses[0].repeats and (read_early or not is_complete):
         return  # an unobserved write, or the initial content, may have had the same value
     for zone in read_early:
-        text = f"{where} held {zone.value or 'zeros'} before that value was written"
+        text = f"{where} held {describe_value(zone.value)} before that value was written"
         yield counterexample(text, zone.entered, zone.left, at_s=zone.entered_s)
     for zone, other in find_conflicts(zones):
         text = (
-            f"{where} holds {zone.value or 'zeros'} again after it was overwritten with "
-            f"{other.value or 'zeros'}"
+            f"{where} holds {describe_value(zone.value)} again after it was overwritten with "
+            f"{describe_value(other.value)}"
         )
         lines = (zone.entered, other.entered, other.left, zone.left)
         yield counterexample(text, *lines, at_s=zone.left_s)

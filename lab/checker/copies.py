@@ -175,3 +175,12 @@ def check_ledger_entries(record: Record) -> Iterator[Evidence]:
             highest[ledger] = line
     for vm, count in compared.items():
         yield evidence_on(f"the ledger of {vm}", count, "starts", violations[vm])
+
+
+def copies_that_ran(record: Record, vm: str) -> list[list[Guest]]:
+    """Return the copies in which the guest has run, in that order."""
+    return sorted((copy for copy in record.copies.get(vm, ()) if copy[-1].spans), key=first_step_s)
+
+
+def first_step_s(copy: Sequence[Guest]) -> float:
+    return next(line.spans[0].began_s for line in copy if line.spans)

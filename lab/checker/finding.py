@@ -3,7 +3,7 @@
 import enum
 from dataclasses import dataclass
 
-from lab.checker.record import Access, Attempt, Guest, Line
+from lab.checker.record import Access, Attempt, Guest, Line, Memory
 
 
 class Verdict(enum.Enum):
@@ -40,6 +40,8 @@ def counterexample(
         text=text,
         lines=tuple(sorted({line.number for line in lines})),
         at_s=max(line.at for line in lines) if at_s is None else at_s,
-        vm=next((line.vm for line in lines if isinstance(line, Guest | Attempt | Access)), None),
+        vm=next(
+            (line.vm for line in lines if isinstance(line, Guest | Attempt | Access | Memory)), None
+        ),
         found_s=found_s,
     )

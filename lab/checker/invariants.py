@@ -8,9 +8,12 @@ from dataclasses import dataclass, replace
 
 from lab.checker import (
     copies,
+    down,
     fencing,
     leases,
     limits,
+    logged_restarts,
+    memory,
     migrations,
     owners,
     recovery,
@@ -20,6 +23,7 @@ from lab.checker import (
     writes,
 )
 from lab.checker.evidence import Evidence, overall_verdict
+from lab.checker.excuses import without_unfounded_excuses
 from lab.checker.finding import Counterexample, NotCheckable, Verdict
 from lab.checker.operations import describe_time, find_operations
 from lab.checker.record import End, Record, View
@@ -35,11 +39,17 @@ class Invariant:
     title: str
     rule: Rule
     needs_quorum: bool = False
+    allows_for_load: bool = False
 
     @property
     def is_safety(self) -> bool:
         """Whether it holds at every moment, however slow the machine is."""
         return self.id.startswith("I")
+
+    @property
+    def fails_tests(self) -> bool:
+        """Whether a busy machine cannot be the reason for a violation."""
+        return self.is_safety or self.allows_for_load
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,8 +129,8 @@ INVARIANTS = (
     ),
     Invariant(
         "I5",
-        "After a migration the target has the same memory as the source",
-        migrations.check_memory_verified,
+        "A migration, a save or a checkpoint does not change a guest's memory",
+        all_of(memory.check_memory_read_back, memory.check_memory_verified),
     ),
     Invariant(
         "I6", "An aborted migration leaves nothing on its target", migrations.check_abort_cleanup
@@ -176,8 +186,8 @@ INVARIANTS = (
     ),
     Invariant(
         "I41",
-        "A guest keeps its memory in a save, a quick migration or a short isolation",
-        all_of(restarts.check_saved_guests_resume, restarts.check_kept_guests_resume),
+        "A guest loses its memory only for a cause from outside the cluster",
+        all_of(restarts.check_restarts, logged_restarts.check_kept_guests_resume),
     ),
     Invariant(
         "L1", "A dead node is removed within the failover bound", recovery.check_dead_nodes_removed
@@ -206,6 +216,12 @@ INVARIANTS = (
         not_checkable("a record has no resource usage"),
     ),
     Invariant("L10", "The status agrees with what really runs", status.check_status),
+    Invariant(
+        "L20",
+        "A VM that should run does not stay down",
+        down.check_vms_come_back,
+        allows_for_load=True,
+    ),
 )
 
 
@@ -223,6 +239,7 @@ class CheckResult:
 
 def check_record(record: Record) -> CheckResult:
     """Check all invariants. One for which the record has no evidence never counts as holding."""
+    record = without_unfounded_excuses(record)
     forced = next((view for view in record.lines_of(View) if view.forced), None)
     findings = tuple(_check_invariant(invariant, record, forced) for invariant in INVARIANTS)
     inconclusive_reason = ""

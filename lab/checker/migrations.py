@@ -1,4 +1,4 @@
-"""Rules on the outcome of a migration: I5, I6, I9, I10 and I16."""
+"""Rules on the outcome of a migration: I6, I9, I10 and I16."""
 
 import math
 from collections.abc import Iterable, Iterator, Sequence
@@ -108,31 +108,6 @@ def was_removed(record: Record, last: Attempt, node: str) -> bool:
         event.id == REMOVED and event.node == node and last.began_s <= event.at <= late_s
         for event in record.lines_of(Event)
     )
-
-
-def check_memory_verified(record: Record) -> Iterator[Evidence]:
-    """I5: the memory was identical on source and target.
-
-    A difference counts even if it aborted the migration: no fault excuses it.
-    """
-    for migration in find_migrations(record):
-        line = migration.last
-        if line.verified:
-            yield migration.checked([])
-        elif line.verified is not None:
-            text = f"{migration.name} was aborted because the memory differed"
-            if migration.is_committed:
-                text = f"{line.vm} was handed over although its memory failed verification"
-            yield migration.checked([counterexample(text, line, at_s=line.ended_s)])
-        elif line.decision == "aborted":
-            continue
-        elif line.ended_s is None:
-            yield migration.not_checked(ENDED_TOO_SOON)
-        else:
-            yield migration.not_checked(
-                "a node reported no digest of the memory: it was lost, is too old, or the "
-                "comparison is off"
-            )
 
 
 def check_abort_cleanup(record: Record) -> Iterator[Evidence]:

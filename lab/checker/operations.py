@@ -5,6 +5,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from lab.checker.finding import Counterexample
+from lab.checker.outside import latest_faults
 from lab.checker.record import Attempt, Program, Record, Wires
 
 NAMED_MAX = 3
@@ -52,12 +53,16 @@ def find_operations(record: Record) -> list[Operation]:
 
 
 def _find_faults(record: Record) -> Iterator[Operation]:
+    listed = latest_faults(record)
+    for fault in listed:
+        yield Operation(f"the fault {fault.text}", fault.began_s, fault.ended_s or math.inf)
+    victims = {name for fault in listed if fault.silences for name in fault.victims}
     active: dict[str, float] = {}
     for line in record.lines:
-        if isinstance(line, Program):
+        if isinstance(line, Program) and line.name not in victims:
             name = f"the failure of {line.name}"
             is_active = line.does != "runs"
-        elif isinstance(line, Wires):
+        elif isinstance(line, Wires) and not listed:
             name = "a link fault"
             is_active = line.hurt > 0
         else:

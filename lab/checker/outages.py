@@ -6,7 +6,7 @@ Liveness rules apply only outside these periods.
 from dataclasses import dataclass
 
 from lab.checker.finding import NotCheckable
-from lab.checker.record import Lab, Leader, Line, Program, Record, Wires
+from lab.checker.record import Lab, Leader, Line, Outside, Program, Record, Wires
 
 LINKS = ""
 DRIFT = 0.01
@@ -45,6 +45,10 @@ def find_outages(record: Record) -> list[Outage]:
                 is_healthy = state == "runs"
             case Wires(hurt=fault_count):
                 name, is_healthy = LINKS, not fault_count
+            case Leader() if (
+                record.lines_of(Outside) and line.at < record.lab.at + record.lab.late_s
+            ):
+                continue  # it was leading before the record began
             case Leader(name=leader):
                 outages.append(Outage(leader, line, line.at + LEADER_CHANGE_S))
                 continue

@@ -104,6 +104,9 @@ class Guest(Line):
     disk_since_s: float | None = None
     """When the oldest unanswered disk request was submitted."""
 
+    ended_by: Literal["guest", "agent"] | None = None
+    """Who ended a copy that is gone. None if it crashed, or was killed from outside."""
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Owner(Line):
@@ -316,6 +319,97 @@ class Status(Line):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class Memory(Line):
+    """How many pages of a copy the recorder has compared with what its guest must have written."""
+
+    what: ClassVar[str] = "memory"
+    vm: str
+    copy: str
+    node: str
+    pages: int = 0
+    wrong: int = 0
+    first_wrong: int | None = None
+    last_wrong: int | None = None
+    doubt: str | None = None
+    """Why none were compared."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Outside(Line):
+    """The record has what came from outside the cluster: faults, requests, settings and load."""
+
+    what: ClassVar[str] = "outside"
+    has_slow_links: bool = False
+    """The topology has a link on which heartbeats can be lost without a fault."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Fault(Line):
+    """An entry of the lab's list of faults, written again when it ends."""
+
+    what: ClassVar[str] = "fault"
+    id: int
+    text: str
+    began_s: float
+    ended_s: float | None = None
+    victims: Annotated[tuple[str, ...], FailFast()] = ()
+    peers: Annotated[tuple[str, ...], FailFast()] = ()
+    impact: Annotated[dict[str, int], FailFast()] = field(default_factory=dict)
+    silences: bool = False
+    """Its victims are out of the cluster altogether, and it does nothing else."""
+
+    is_detected: bool = False
+    """The lab has found its effect, and does not know who caused it."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Request(Line):
+    """A write request to the API, written again with its reply."""
+
+    what: ClassVar[str] = "request"
+    id: str
+    operation: str
+    subject: str = ""
+    options: Annotated[tuple[str, ...], FailFast()] = ()
+    began_s: float
+    ended_s: float | None = None
+    is_refused: bool = False
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Settings(Line):
+    """What decides, from now on, how a VM stops and whether it starts again."""
+
+    what: ClassVar[str] = "settings"
+    vm: str
+    aliases: Annotated[tuple[str, ...], FailFast()] = ()
+    """Its ids and the names of its resources."""
+
+    volumes: Annotated[tuple[str, ...], FailFast()] = ()
+    saves: bool = False
+    """It is saved when its group goes offline."""
+
+    drains_cold: bool = False
+    starts_itself: bool = False
+    awaits_others: bool = False
+    """It may wait for a preferred owner or for other groups."""
+
+    resiliency_s: float = 0.0
+    is_wanted: bool = False
+    is_silent: bool = False
+    """Its guest's heartbeat has stopped."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Load(Line):
+    """The machine was overloaded from `since_s` until `at`."""
+
+    what: ClassVar[str] = "load"
+    since_s: float
+    overload: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class End(Line):
     """The last line, which shows that recording ended normally."""
 
@@ -327,6 +421,7 @@ class End(Line):
 LINES: tuple[type[Line], ...] = (
     *(Lab, Guest, Owner, Leader, View, Program, Witness, Wires),
     *(Attempt, Networks, Keys, Write, Access, Event, End, Status, Storage, ReadBack),
+    *(Memory, Outside, Fault, Request, Settings, Load),
 )
 KINDS: dict[str, TypeAdapter[Line]] = {kind.what: TypeAdapter(kind) for kind in LINES}
 
@@ -351,7 +446,7 @@ class Record:
 
         for line in self.lines:
             self._by_type[type(line)].append(line)
-            if isinstance(line, Event | Access):
+            if isinstance(line, Event | Access | Settings):
                 self._by_vm[type(line), line.vm].append(line)
             if isinstance(line, Guest):
                 copies[line.vm][line.copy].append(line)
@@ -363,7 +458,7 @@ class Record:
         return self._by_type[kind]
 
     def lines_about(self, vm: str, kind: type[L]) -> Sequence[L]:
-        """Return the events or the accesses of one VM."""
+        """Return the events, the accesses or the settings of one VM."""
         return self._by_vm[kind, vm]
 
     @property

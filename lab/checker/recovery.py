@@ -20,13 +20,14 @@ from lab.checker.outages import (
     find_outages,
     is_fault_free,
 )
-from lab.checker.record import Attempt, Event, Leader, Line, Owner, Record, View
+from lab.checker.record import Attempt, Event, Leader, Line, Owner, Record, Settings, View
+from lab.checker.waits import last_wait
 
 LEAVE_EVENTS = (1011, 9022, 9024)
 """The ids of events for a node that leaves at an operator's request."""
 
-NO_RESTART_EVENTS = (1203, 1204, 1205, 1254, 1681, 9031, 9045)
-"""The ids of events for a group that should not be online, cannot be placed or is unmonitored."""
+NO_RESTART_EVENTS = (1203, 1204, 9031)
+"""The ids of events for a group that should not be online."""
 
 SAMPLING_SLACK_S = 0.5
 """A guest that ran within this time before its node was seen dead counts as lost with it."""
@@ -62,7 +63,7 @@ def check_dead_nodes_removed(record: Record) -> Iterator[Evidence]:
 
 
 def check_failover(record: Record) -> Iterator[Evidence]:
-    """L2: the VMs of a dead node start elsewhere in time, unless the event log says why not.
+    """L2: the VMs of a dead node start elsewhere in time, once their reason to wait has ended.
 
     The time that a guest takes to fill its memory does not count.
     """
@@ -71,23 +72,44 @@ def check_failover(record: Record) -> Iterator[Evidence]:
     )
     for loss in _find_losses(record, VM_START_S + volumes_s):
         node, since = loss.outage.name, loss.outage.line
-        exempt = {
-            event.vm
-            for event in record.lines_of(Event)
-            if event.id in NO_RESTART_EVENTS
-            and since.at - VM_START_S <= event.at <= loss.deadline_s
-        }
         for vm, copies in record.copies.items():
             before = [run for run in find_runs(copies) if run.began_s < since.at]
             was_there = before and before[-1].first.node == node
-            if not was_there or before[-1].ended_s < since.at - SAMPLING_SLACK_S or vm in exempt:
+            if not was_there or before[-1].ended_s < since.at - SAMPLING_SLACK_S:
+                continue
+            deadline_s = _start_deadline_s(record, vm, loss)
+            if deadline_s is None:
                 continue
             violations = []
-            if not any(since.at < copy[0].since_s <= loss.deadline_s for copy in copies):
-                waited_s = loss.deadline_s - since.at
+            if not any(since.at < copy[0].since_s <= deadline_s for copy in copies):
+                waited_s = deadline_s - since.at
                 text = f"{vm} was lost with {node} and has not restarted {waited_s:.1f} s later"
                 violations.append(counterexample(text, before[-1].last, since))
             yield evidence_on(vm, 1, "failovers", violations)
+
+
+def _start_deadline_s(record: Record, vm: str, loss: NodeLoss) -> float | None:
+    """Return when a lost VM is due, or None if that is not within a time without other faults."""
+    if not all(line.starts_itself for line in record.lines_about(vm, Settings)):
+        return None
+    lost_s = loss.outage.line.at
+    deadline_s = loss.deadline_s
+    while wait := last_wait(record, vm, lost_s - VM_START_S, deadline_s):
+        extended_s = wait.until_s + VM_START_S + record.lab.late_s
+        if extended_s <= deadline_s:
+            break
+        deadline_s = extended_s
+    if any(
+        each.vm == vm and lost_s - VM_START_S <= each.at <= deadline_s
+        for each in record.events(*NO_RESTART_EVENTS)
+    ):
+        return None
+    is_quiet = is_fault_free(find_outages(record), lost_s, deadline_s, loss.outage.name)
+    return (
+        deadline_s
+        if is_quiet and deadline_s <= min(loss.outage.until_s, record.lines[-1].at)
+        else None
+    )
 
 
 def check_live_nodes_stay(record: Record) -> Iterator[Evidence]:

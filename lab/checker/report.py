@@ -76,7 +76,7 @@ def _quoted_lines(example: Counterexample, text: Sequence[str]) -> dict[int, str
 
 
 def unchecked_parts(result: CheckResult) -> Iterator[str]:
-    """Yield each VM, disk and migration that could not be checked for safety.
+    """Yield each VM, disk and migration that could not be checked, of what can fail a test.
 
     An invariant that had no occasion, such as I6 without an aborted migration, is left out.
     """
@@ -85,10 +85,10 @@ def unchecked_parts(result: CheckResult) -> Iterator[str]:
         if finding.missing and finding.evidence:  # it was checked only until quorum was forced
             ids[finding.missing].append(finding.invariant.id)
         for each in finding.evidence:
-            if finding.invariant.is_safety and each.reason:
+            if finding.invariant.fails_tests and each.reason:
                 ids[f"{each.subject}, because {each.reason}"].append(finding.invariant.id)
     for text, invariants in ids.items():
-        yield f"{', '.join(invariants)}: {text}"
+        yield f"{', '.join(dict.fromkeys(invariants))}: {text}"
 
 
 def as_data(result: CheckResult, text: Sequence[str]) -> dict[str, Any]:

@@ -1,101 +1,262 @@
-"""I41: a guest keeps its memory in a save, a quick migration and a short isolation of its node.
+"""I41: a guest loses its memory only for a cause from outside the cluster.
 
-A guest that boots instead is Online and makes progress, so a test would not notice. The rules skip
-an operation during which anything else happened to the VM, because that may be the reason.
+That is a fault that can reach the guest, a request together with the VM's settings, or the guest's
+own exit. What the cluster logs never excuses a loss. At most it makes the loss "not checked".
 """
 
-from collections.abc import Iterator
+import itertools
+import math
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
 
-from lab.checker.copies import first_running_lines
+from lab.checker.causes import AFTERMATH_S, LEAD_S, Activity, Interval, find_causes, overlap
+from lab.checker.copies import copies_that_ran, first_step_s
+from lab.checker.dependencies import Dependency, Role, find_dependencies
+from lab.checker.disruptions import Disruption, find_disruptions, missed_arrivals
 from lab.checker.evidence import Evidence, evidence_on
 from lab.checker.finding import counterexample
-from lab.checker.record import Attempt, Event, Guest, Program, Record, Storage
+from lab.checker.logged_restarts import ONLINE, STARTING, check_saved_guests_resume
+from lab.checker.outside import find_faults, overload_during
+from lab.checker.reach import STORAGE_CAUSES, excusing_windows
+from lab.checker.record import Attempt, Event, Guest, Outside, Record, Request, Settings, View
+from lab.checker.requests import VmRequests, accepted_requests
+from lab.faults.impact import SLOWS, Spare
 
-STARTING = 1200
-ONLINE = 1201
-SAVED = 9034
-MOVING = 1641
-USUAL_EVENTS = (STARTING, ONLINE, 1204, SAVED, 9036, 9045)
-"""The ids of events between a save and the start that resumes it."""
+UNVERIFIABLE_EVENTS = {
+    1251: "it was pre-empted",
+    9017: "the database was restored",
+    9035: "its save failed",
+    9095: "a volume was full",
+    9151: "its disks were missing",
+    9170: "the machine's disk was full",
+    16060: "its volume was full",
+}
+"""Reasons that the cluster gives, and that a record can neither confirm nor refute."""
 
-UNMONITORED = 1681
-WAIT_ENDED = 1682
-OVERRIDING_EVENTS = (1011, 9005, 9015, 9017, 9022, 9024, 9132, 9137)
-"""The ids of events for a node or a cluster that was stopped, removed, forced or restored."""
+MEMBERSHIP_EVENTS = (1135, 1177)
+MEMBERSHIP_REQUESTS = ("setNetwork", "setQuorum", "weighNode", "stopNode", "evictNode")
+STOP_SETTINGS = frozenset(("offlineaction", "defaultmovetype"))
+LONG_DISK_WAIT_S = 10.0
 
 
-def check_saved_guests_resume(record: Record) -> Iterator[Evidence]:
-    for event in record.events(SAVED, MOVING):
-        starts = first_running_lines(record.copies.get(event.vm or "", ()))
-        new = next((line for line in starts if line.since_s > event.at), None)
-        if new is None or new.booted is None:
+@dataclass(frozen=True, slots=True)
+class Loss:
+    """The end of the memory that a guest has had since `since_s`, last in the copy `old`."""
+
+    restart: Disruption
+    """From the guest's last step until the memory was gone for certain."""
+
+    old: Sequence[Guest]
+    since_s: float
+    hosts: frozenset[str]
+
+    @property
+    def during(self) -> Interval:
+        return self.restart.at_s, self.restart.until_s
+
+    @property
+    def run_up(self) -> Interval:
+        return self.restart.at_s - AFTERMATH_S, self.restart.until_s
+
+
+def check_restarts(record: Record) -> Iterator[Evidence]:
+    restarts = [
+        each for each in find_disruptions(record, with_boots=False) if each.kind == "restart"
+    ]
+    if not record.lines_of(Outside):
+        yield from check_saved_guests_resume(record)
+        for vm in sorted({each.vm for each in restarts}):
+            reason = "the record has no faults and requests"
+            yield evidence_on(f"the restarts of {vm}", 0, "restarts", missing=reason)
+        return
+    judge = RestartJudge(record)
+    for vm, copies in record.copies.items():
+        yield evidence_on(vm, len(copies), "copies")
+        yield from map(judge.judge, _find_losses(record, vm, restarts))
+
+
+def _find_losses(record: Record, vm: str, restarts: Sequence[Disruption]) -> Iterator[Loss]:
+    copies = copies_that_ran(record, vm)
+    own = [each for each in restarts if each.vm == vm]
+    if not copies:
+        return
+    # Earlier requests were for an earlier guest.
+    since_s = first_step_s(copies[0]) - (LEAD_S if copies[0][0].booted else AFTERMATH_S)
+    for old, new in itertools.zip_longest(copies, copies[1:]):
+        next_s = first_step_s(new) if new else math.inf
+        restart = next((each for each in own if first_step_s(old) <= each.at_s < next_s), None)
+        last = old[-1]
+        assert last.spans
+        span = last.spans[-1]
+        if restart is None and new and _goes_back(old, new):
+            restart = Disruption(vm, "restart", span.ended_s, next_s - span.ended_s, node=last.node)
+        was_renamed = any(line.at > last.at for line in record.last_lines[last.copy].values())
+        if restart is None or was_renamed:
             continue
-        if event.id == MOVING and not _is_quick_migration(record, event):
-            continue
-        ids = [each.id for each in _events_between(record, event.vm, event.at, new.since_s)]
-        if ids.count(STARTING) != 1 or not set(ids).issubset(USUAL_EVENTS):
-            continue
-        operation = "quick migration" if event.id == MOVING else "save"
-        violations = []
-        if new.booted:
-            text = f"{new.vm} has lost its memory in a {operation}, and boots on {new.node}"
-            violations.append(counterexample(text, event, new))
-        yield evidence_on(f"the {operation} of {new.vm}", 1, "operations", violations)
+        # A saved or migrating guest's memory outlives its process.
+        may_be_elsewhere = {"operator", "attempt", "suspend"}.intersection(span.holds)
+        if last.does == "gone" and not may_be_elsewhere:
+            restart = replace(restart, length_s=min(restart.until_s, last.at) - restart.at_s)
+        hosts = {
+            copy[0].node
+            for copy in record.copies[vm]
+            if "operator" in span.holds and restart.at_s <= copy[0].at <= restart.until_s
+        }
+        yield Loss(restart, old, since_s, frozenset({last.node, *hosts}))
+        since_s = min(last.since_s, restart.until_s)
 
 
-def _is_quick_migration(record: Record, move: Event) -> bool:
-    """Return whether a guest that had finished starting was to be saved, and had a place for it."""
-    storage = [line for line in record.lines_of(Storage) if line.vm == move.vm]
-    has_home = bool(storage) and all(line.has_home for line in storage)
-    events = [event for event in record.events(STARTING, ONLINE) if event.vm == move.vm]
-    last_id = next((event.id for event in reversed(events) if event.at < move.at), ONLINE)
-    return move.move_type == "Quick" and has_home and last_id == ONLINE
+def _goes_back(old: Sequence[Guest], new: Sequence[Guest]) -> bool:
+    """Return whether a guest resumed from an older state than its last one."""
+    before, after = (
+        [line.steps for line in copy if line.does == "runs" and line.steps] for copy in (old, new)
+    )
+    return bool(before and after) and after[0] < before[-1]
 
 
-def check_kept_guests_resume(record: Record) -> Iterator[Evidence]:
-    """Until its period ends, a VM waits for an isolated node that still has its guest."""
-    waits: dict[str | None, Event] = {}
-    for event in record.events(UNMONITORED, WAIT_ENDED):
-        if event.id == UNMONITORED:
-            waits[event.vm] = event
-            continue
-        wait = waits.pop(event.vm, None)
-        if wait is None or (guest := _kept_guest(record, wait, event)) is None:
-            continue
-        waited_s = event.at - wait.at
-        violations = []
-        if event.period_s is not None and waited_s + record.lab.late_s < event.period_s:
-            text = (
-                f"{guest.vm} was given up after {waited_s:.1f} of {event.period_s:g} s, although "
-                f"{guest.node} had kept its guest"
-            )
-            violations.append(counterexample(text, wait, guest, event, at_s=event.at))
-        yield evidence_on(f"the isolation of {guest.vm}", 1, "operations", violations)
+class RestartJudge:
+    def __init__(self, record: Record) -> None:
+        self._record = record
+        self._requests = accepted_requests(record)
+        injected, unknown = find_faults(record)
+        views = record.lines_of(View)
+        self._causes = find_causes(injected, views)
+        self._possible_causes = find_causes([*injected, *unknown], views)
+        volumes: dict[str, set[str]] = {}
+        for line in record.lines_of(Settings):
+            volumes.setdefault(line.vm, set()).update(line.volumes)
+        self._dependencies = find_dependencies(record, volumes)
+        self._attempts = {line.attempt: line for line in record.lines_of(Attempt)}.values()
+
+    def judge(self, loss: Loss) -> Evidence:
+        last = loss.old[-1]
+        subject = f"the restart of {last.vm} at {loss.restart.at_s - self._record.lab.at:.1f} s"
+        for_vm = VmRequests.during(self._record, last.vm, loss.hosts, loss.during)
+        requests = [each for each in self._requests if _may_apply(each, loss, for_vm)]
+        is_own_exit = last.ended_by == "guest" and last.reports_ready is not None
+        is_requested = any(map(for_vm.may_lose_memory, requests))
+        if is_own_exit or is_requested or self._is_reached(loss, self._causes):
+            return evidence_on(subject, 1, "restarts")
+        doubts = itertools.chain(
+            self._unknown_causes(loss),
+            self._unknown_intentions(loss, for_vm, requests),
+            self._possible_timeouts(loss),
+        )
+        if doubt := next(doubts, ""):
+            return evidence_on(subject, 0, "restarts", missing=doubt)
+        text = f"{last.vm} lost its memory on {last.node}, which no fault or request explains"
+        example = counterexample(text, last, at_s=loss.restart.at_s)
+        return evidence_on(subject, 1, "restarts", [example])
+
+    def _is_reached(self, loss: Loss, causes: Sequence[Activity]) -> bool:
+        hosts = [Dependency(loss.restart.vm, Role.HOST, node) for node in loss.hosts]
+        if excusing_windows(loss.restart, causes, [*self._dependencies, *hosts]):
+            return True
+        # In a post-copy the guest needs both nodes, and the link between them.
+        ends = [node for each in self._handovers(loss) for node in (each.source, each.target)]
+        return bool(ends) and any(
+            cause.impact.takes and cause.reaches(cause.impact.delays, ends)
+            for cause in causes
+            if overlap(cause.window, loss.during)
+        )
+
+    def _handovers(self, loss: Loss) -> list[Attempt]:
+        return [
+            each
+            for each in self._attempts
+            if each.vm == loss.restart.vm and each.decision == "committed" and not each.verified
+            if overlap((each.began_s, (each.ended_s or math.inf) + LEAD_S), loss.during)
+        ]
+
+    def _unknown_causes(self, loss: Loss) -> Iterator[str]:
+        record = self._record
+        last = loss.old[-1]
+        if self._is_reached(loss, self._possible_causes):
+            yield "a program or a link failed, and no fault of the lab had done that"
+        if last.ended_by == "guest":
+            yield "its workload ended with an error"
+        if (last.does == "gone" and not last.ended_by) or loss.restart.cause == "frozen":
+            yield "its process crashed, or was killed or frozen by something other than a fault"
+        if any(_is_within(each, loss.during) for each in missed_arrivals(record, last.vm)):
+            yield "the recorder missed one of its processes"
+        if loss.restart.at_s <= record.lab.at:
+            yield "it had stopped before the record began"
+        for event in record.events(*UNVERIFIABLE_EVENTS):
+            if event.vm in (last.vm, None) and _is_within(event, loss.run_up):
+                yield f"the cluster says that {UNVERIFIABLE_EVENTS[event.id]}"
+
+    def _unknown_intentions(
+        self, loss: Loss, for_vm: VmRequests, requests: Sequence[Request]
+    ) -> Iterator[str]:
+        if not for_vm.settings:
+            yield "its settings were never seen"
+        if any(line.is_silent for line in for_vm.settings):
+            yield "the cluster says that its guest had stopped answering"
+        for request in requests:
+            is_recent = request.began_s > loss.run_up[0]
+            if request.operation == "renameVm" and (is_recent or for_vm.names_vm(request)):
+                yield "a VM was renamed"
+            if is_recent and STOP_SETTINGS.intersection(map(str.casefold, request.options)):
+                yield "the way in which a VM stops had just been changed"
+        starts = [
+            event.id
+            for event in self._record.lines_about(for_vm.vm, Event)
+            if event.id in (STARTING, ONLINE) and event.at <= loss.restart.at_s
+        ]
+        unsaved = replace(for_vm, settings=[replace(each, saves=False) for each in for_vm.settings])
+        if starts[-1:] == [STARTING] and any(
+            unsaved.may_lose_memory(each) or each.operation in ("saveVm", "moveGroup")
+            for each in requests
+        ):
+            yield "it was stopped while it was still starting"
+
+    def _possible_timeouts(self, loss: Loss) -> Iterator[str]:
+        """Load and lesser faults can cost a lease, a disk or a post-copy, but nothing else."""
+        record = self._record
+        has_lost_lease = loss.restart.cause == "lease-expired" or any(
+            event.node in (*loss.hosts, None) and _is_within(event, loss.during)
+            for event in record.events(*MEMBERSHIP_EVENTS)
+        )
+        has_lost_disk = loss.restart.cause == "storage" or any(
+            line.at - (line.disk_since_s or line.at) > LONG_DISK_WAIT_S for line in loss.old[-2:]
+        )
+        causes = [each for each in self._possible_causes if overlap(each.window, loss.run_up)]
+        if any(
+            Spare.SAN_PATH in each.impact.takes and each.reaches(each.impact.stalls, loss.hosts)
+            for each in causes
+            if loss.restart.cause in STORAGE_CAUSES and not each.impact.pauses
+        ):
+            yield "its node had lost paths to the SAN, and may have had no other way to its disks"
+        if not (has_lost_lease or has_lost_disk or self._handovers(loss)):
+            return
+        if overload := overload_during(record, loss.run_up):
+            yield overload
+        wait = replace(loss.restart, kind="pause" if has_lost_lease else "disk-stall")
+        if excusing_windows(wait, causes, self._dependencies):
+            yield "a fault held it up, perhaps for longer than the cluster may wait"
+        is_slowed = any(each.impact == SLOWS for each in causes)
+        if is_slowed or record.lines_of(Outside)[0].has_slow_links:
+            yield "a slow link, disk or clock may have caused a timeout"
+        if has_lost_lease and any(
+            overlap((each.began_s, each.ended_s or math.inf), loss.run_up)
+            for each in self._attempts
+        ):
+            yield "a migration may have crowded the heartbeats out"
+        if has_lost_lease and any(
+            each.operation in MEMBERSHIP_REQUESTS
+            and overlap((each.began_s, each.began_s), loss.run_up)
+            for each in self._requests
+        ):
+            yield "a request had just changed the cluster's votes or networks"
 
 
-def _kept_guest(record: Record, wait: Event, end: Event) -> Guest | None:
-    """Return a line of the guest if it was there until the wait's end, and could have gone on."""
-    late_s = record.lab.late_s
-    from_s = min(wait.at, wait.since or wait.at)
-    states = [line for line in record.lines_of(Program) if line.name == wait.node]
-    if any(line.does == "gone" and from_s < line.at < end.at + late_s for line in states):
-        return None
-    attempts = {line.attempt: line for line in record.lines_of(Attempt) if line.vm == wait.vm}
-    if any(
-        line.began_s < end.at and (line.ended_s or end.at) > from_s for line in attempts.values()
-    ):
-        return None
-    if any(each is not wait for each in _events_between(record, wait.vm, from_s, end.at)):
-        return None
-    for copy in record.copies.get(wait.vm or "", ()):
-        has_lasted = copy[-1].does != "gone" or copy[-1].since_s > end.at - late_s
-        if copy[0].node == wait.node and copy[0].at < wait.at and has_lasted:
-            return copy[-1]
-    return None
+def _may_apply(request: Request, loss: Loss, for_vm: VmRequests) -> bool:
+    """A request for a VM is used up by the loss that follows it, however long that takes."""
+    ended_s = request.ended_s or request.began_s + AFTERMATH_S
+    if not for_vm.names_vm(request):
+        ended_s += AFTERMATH_S  # a drain, for example, may meet the VM's next guest too
+    return overlap((request.began_s, ended_s), (loss.since_s, loss.restart.until_s))
 
 
-def _events_between(record: Record, vm: str | None, from_s: float, until_s: float) -> list[Event]:
-    """Return the events that concern a VM, without its own that begin and end the interval."""
-    own = [each for each in record.lines_of(Event) if each.vm == vm and from_s < each.at < until_s]
-    others = [each for each in record.events(*OVERRIDING_EVENTS) if from_s <= each.at <= until_s]
-    return [*own, *others]
+def _is_within(event: Event, during: Interval) -> bool:
+    return during[0] - LEAD_S <= event.at <= during[1] + LEAD_S

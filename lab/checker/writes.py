@@ -8,10 +8,10 @@ import itertools
 import math
 from bisect import bisect_left
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from lab.checker.blocks import find_nonlinearizable, replacement_times
+from lab.checker.blocks import describe_value, find_nonlinearizable, replacement_times
 from lab.checker.disruptions import missed_arrivals
 from lab.checker.evidence import Evidence, evidence_on
 from lab.checker.finding import Counterexample, NotCheckable, counterexample
@@ -53,12 +53,24 @@ class Block:
 
 
 class BlockWrites:
-    """The writes to one block, whose values may repeat."""
+    """The writes to one block, whose values may repeat.
 
-    def __init__(self, accesses: Iterable[Access]) -> None:
+    `started_s` orders the copies. A replaced copy's write never supersedes one of its successor.
+    """
+
+    def __init__(self, accesses: Iterable[Access], started_s: Mapping[str, float]) -> None:
+        self._started_s = started_s
         writes = sorted((line for line in accesses if line.does == "writes"), key=_ended_s)
         self._writes = writes
-        self._newest = list(itertools.accumulate(writes, _begun_later))
+        self._newest = list(itertools.accumulate(writes, self._newer))
+
+    def _newer(self, first: Access, second: Access) -> Access:
+        return max(second, first, key=lambda write: (self._started_s[write.copy], write.began_s))
+
+    def may_follow(self, last: Access, until_s: float) -> Iterator[Access]:
+        """Yield `last`, and the writes that may rightly have overwritten it by then."""
+        writes = self.during(last.began_s, until_s)
+        return (each for each in writes if self._started_s[each.copy] >= self._started_s[last.copy])
 
     def last_before(self, when_s: float) -> Access | None:
         """Return the newest write that had been acknowledged by then."""
@@ -74,10 +86,6 @@ class BlockWrites:
 
 def _ended_s(line: Access) -> float:
     return math.inf if line.ended_s is None else line.ended_s
-
-
-def _begun_later(first: Access, second: Access) -> Access:
-    return first if first.began_s > second.began_s else second
 
 
 def check_writes(record: Record) -> Iterator[Evidence]:
@@ -107,6 +115,7 @@ class DiskCheck:
             line for line in record.lines_of(ReadBack) if line.vm == vm and line.disk == disk
         ]
         self._replaced_s = replacement_times(accesses)
+        self._started_s = {line.copy: line.began_s for line in reversed(accesses)}
         self._unseen = list(_unseen_writes(record, vm, accesses))
         self._gaps = [*self._unseen, *_requested_changes(record, vm)]
         self._examined = 0
@@ -170,7 +179,7 @@ class DiskCheck:
 
     def _check_reads(self, where: str, history: int, block: Block) -> None:
         """Compare each read with the write before it, and count the block as examined or not."""
-        writes = BlockWrites([*block.restored, *block.accesses])
+        writes = BlockWrites([*block.restored, *block.accesses], self._started_s)
         # The guest goes on writing after the last read-back, which is where the check ends.
         final = writes.last_before(self._read_backs[-1].began_s if self._read_backs else math.inf)
         is_confirmed = False
@@ -179,7 +188,7 @@ class DiskCheck:
             last = writes.last_before(read.line.began_s)
             if last is None:
                 continue
-            candidates = writes.during(last.began_s, read.ended_s)
+            candidates = writes.may_follow(last, read.ended_s)
             if any(write.value == read.value for write in candidates):
                 is_confirmed |= final is not None and last.began_s >= final.began_s
             elif not (doubt := self._doubt(writes, last, read)):
@@ -215,8 +224,8 @@ def _may_be_out_of_order(accesses: Sequence[Access]) -> bool:
 
 def _lost_write(where: str, write: Access, read: Read) -> Counterexample:
     text = (
-        f"{where} holds {read.value or 'zeros'}, and has lost the acknowledged write of "
-        f"{write.value or 'zeros'}"
+        f"{where} holds {describe_value(read.value)}, and has lost the acknowledged write of "
+        f"{describe_value(write.value)}"
     )
     return counterexample(text, write, read.line, at_s=write.ended_s, found_s=read.ended_s)
 

@@ -49,10 +49,9 @@ CLEANUP_WAIT_S = 2.0
 
 
 def safety_verdict(lines: Sequence[Line]) -> Data:
-    """Check the safety invariants.
+    """Check the safety invariants, and that no VM has stayed down.
 
-    The time bounds of the others depend on the machine's load, so those in `overdue` only explain
-    a test that has failed.
+    The other time bounds depend on the machine's load, so those in `overdue` fail no test.
     """
     record = Record(replace(line, number=number) for number, line in enumerate(lines, start=1))
     result = check_record(record)
@@ -64,8 +63,8 @@ def safety_verdict(lines: Sequence[Line]) -> Data:
     if doubt and not record.copies:
         doubt += ". An idle guest has no process to watch: give a VM another workload"
     return {
-        "violations": [_describe(each) for each in violated if each.invariant.is_safety],
-        "overdue": [_describe(each) for each in violated if not each.invariant.is_safety],
+        "violations": [_describe(each) for each in violated if each.invariant.fails_tests],
+        "overdue": [_describe(each) for each in violated if not each.invariant.fails_tests],
         "doubt": doubt,
         "unchecked": list(unchecked_parts(result)),
     }
@@ -117,7 +116,7 @@ async def _observe(lab: LabRecord, words: Sequence[str], lines: list[Line]) -> D
         recorder.stop.set()
 
     api = Client(url)
-    recorder = LiveRecorder(lab, api, keep)
+    recorder = LiveRecorder(lab, api, keep, reads_memory="memory" in words)
     has_enabled = "memory" in words and await _enable_memory_check(api)
     await _until_next_line(recorder.record(), begun, finish, account)
     if has_enabled and "restore" in words:

@@ -68,6 +68,9 @@ class ApiRecorder:
         self._shift_s = 0.0
         self.newest_attempt = 0
         self.has_leader = False
+        self.polled_s = 0.0
+        self.arriving = set[str]()
+        """The VMs whose migrations had not ended, as of `polled_s` or later."""
 
     async def begin(self) -> None:
         """Mark the start of the record. Earlier events and finished migrations are left out."""
@@ -86,7 +89,9 @@ class ApiRecorder:
         networks = await self._api.get("/migration-networks")
         names = *networks["effective"], *networks.get("of_hosts", ())
         self._changes.write_if_changed("", Networks(at=self._now(), names=names))
-        for row in reversed(await self._api.attempts(limit=ATTEMPTS_PER_POLL)):
+        asked_s = self._now()
+        attempts = await self._api.attempts(limit=ATTEMPTS_PER_POLL)
+        for row in reversed(attempts):
             self._record_attempt(in_steady_time(row, self._shift_s))
         while events := await self._api.get("/log", after=self._last_index, limit=PAGE_SIZE):
             self._last_index = events[-1]["index"]
@@ -94,6 +99,10 @@ class ApiRecorder:
                 event = in_steady_time(row, self._shift_s)
                 self._changes.write(Event(**{key: event.get(key) for key in EVENT_FIELDS}))
         vms = await self._api.vms()
+        if self.has_leader:
+            self.polled_s = asked_s
+            self.arriving = {vm["name"] for vm in vms if vm["attempt"] is not None}
+            self.arriving |= {row["vm"] for row in attempts if row["ended_at"] is None}
         self._changes.write_if_changed("", status_line(status, vms, self._now()))
         return vms
 

@@ -25,7 +25,7 @@ async def recording_guests(
         started.set()
         write(line)
 
-    recorder = LiveRecorder(lab, api, on_line)
+    recorder = LiveRecorder(lab, api, on_line, reads_memory=False, records_causes=False)
     task = asyncio.create_task(recorder.record())
     try:
         async for _ in Poll(START_TIMEOUT_S):

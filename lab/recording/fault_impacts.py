@@ -44,6 +44,7 @@ class NamedFault(Protocol):
 class Layout:
     """What a lab has to hide a fault with."""
 
+    nodes: Collection[str] = ()
     coordinators: Collection[str] = ()
     stores: Collection[str] = ()
     cluster_networks: Sequence[str] = ()
@@ -61,6 +62,10 @@ def fault_impact(fault: NamedFault, victims: Collection[str], layout: Layout) ->
     if SAN in victims or (row.impact is LOSES_SAN_PATHS and not victims):
         return LOSES_SAN
     control_plane = {*layout.coordinators, *layout.stores}
+    named = {name.casefold() for victim in victims for name in victim.split(",")}
+    hosts = {name.casefold() for name in (*layout.nodes, *control_plane, SAN)}
+    if row.needs == RELAY and named and layout.nodes and named.isdisjoint(hosts):
+        return Impact(disconnects=Scope.NAMED)  # the cluster does not notice a fault between VMs
     if victims and control_plane.issuperset(victims):
         if row.needs == RELAY:  # proxied clients use a coordinator's link
             return replace(LOSES_COORDINATOR, disconnects=Scope.ALL)

@@ -1,18 +1,21 @@
 """The recorder for a lab of real processes."""
 
 import asyncio
+import contextlib
 from collections.abc import Awaitable, Callable, Iterator
 
 import psutil
 
 from cli.errors import CliError
 from cli.io.client import Client
-from lab.checker.record import End, Keys, Line, Write
+from lab.checker.record import End, Guest, Keys, Line, Write
 from lab.home import LabRecord, read_record
 from lab.process.clock import STEADY_OFFSET_S, steady_time
 from lab.process.procfs import Stat, newest_pid, stat
 from lab.recording.api import ApiRecorder, lab_line
+from lab.recording.causes import CauseRecorder
 from lab.recording.file import ChangeFilter
+from lab.recording.memory import MemoryReader
 from lab.recording.programs import ProgramRecorder
 from lab.recording.read_back import DiskReader
 from lab.recording.workers import WorkerRecorder
@@ -37,13 +40,25 @@ FORK_SETTLE_S = 0.5
 class LiveRecorder:
     """Records `lab` until `stop` is set or the lab ends, in this process's steady time."""
 
-    def __init__(self, lab: LabRecord, api: Client, write: Callable[[Line], None]) -> None:
+    def __init__(
+        self,
+        lab: LabRecord,
+        api: Client,
+        write: Callable[[Line], None],
+        *,
+        reads_memory: bool = True,
+        records_causes: bool = True,
+    ) -> None:
         self.lab, self._api, self._write = lab, api, write
         self.stop = asyncio.Event()
         self._began_s = boottime()
         self._changes = ChangeFilter(write)
         self._programs = ProgramRecorder(self._changes)
-        self._workers = WorkerRecorder(write, STEADY_OFFSET_S)
+        self._workers = WorkerRecorder(self._on_worker_line, STEADY_OFFSET_S)
+        self._causes = CauseRecorder(api, self._changes)
+        self._records_causes = records_causes
+        self._memory = MemoryReader(write)
+        self._reads_memory = reads_memory
         self._api_recorder = ApiRecorder(api, self._changes, self._programs.votes, steady_time)
         self._disks = DiskReader(lab, self._workers.written, self._changes, steady_time)
         self._newest_pid, self._search_until_s = 0, 0.0
@@ -60,11 +75,15 @@ class LiveRecorder:
 
         An API error is raised only at the start; later ones are ignored.
         """
-        with keeping_write_log(self.lab.write_log_dir):
+        with keeping_write_log(self.lab.write_log_dir), contextlib.closing(self._causes):
             current_file = write_log_files(self.lab.write_log_dir)[-1:]
             first_line = await lab_line(self._api, self.lab.name, steady_time())
             await self._api_recorder.begin()
+            outside = await self._causes.begin(self.lab) if self._records_causes else None
+            self._records_causes = outside is not None
             self._changes.write_if_changed("", first_line)
+            if outside is not None:
+                self._write(outside)
             await self._sample_until_stopped()
             for line in read_san_log(self.lab, self._began_s, STEADY_OFFSET_S):
                 self._write(line)
@@ -78,10 +97,21 @@ class LiveRecorder:
         return End(at=steady_time())
 
     async def read_back(self) -> None:
-        """Record what the disks hold of all that was written so far. The guests may go on."""
+        """Record what disks and memory hold of all that was written so far. Guests may go on."""
         began_s = steady_time()
         await self._sample_everything()
         await self._disks.read_back(began_s, self._poll_leader)
+        if self._memory.has_due:
+            await self._poll_leader()
+        await self._read_memory()
+
+    async def _read_memory(self) -> None:
+        await self._memory.read_back(self._api_recorder.polled_s, self._api_recorder.arriving)
+
+    def _on_worker_line(self, line: Line) -> None:
+        self._write(line)
+        if self._reads_memory and isinstance(line, Guest):
+            self._memory.on_guest(line)
 
     @property
     def has_leader(self) -> bool:
@@ -110,9 +140,12 @@ class LiveRecorder:
                 (self._follow_forks, FORK_INTERVAL_S),
                 (self._sample_links, POLL_INTERVAL_S),
                 (self.poll_api, POLL_INTERVAL_S),
+                (self._read_memory, DISCOVERY_INTERVAL_S),
             )
             async with asyncio.TaskGroup() as group:
                 tasks = [group.create_task(self._repeat(*sampler)) for sampler in samplers]
+                if self._records_causes:
+                    tasks.append(group.create_task(self._repeat(self._causes.sample_load, 0.0)))
                 await self.stop.wait()
                 await self.read_back()
                 self._is_sampling = False
@@ -163,6 +196,8 @@ class LiveRecorder:
         if now_s < self._search_until_s:  # scanning all processes takes 10 ms
             self._workers.discover(self.lab, now_s)
         self._programs.sample(self.lab, steady_time())
+        if self._records_causes:
+            self._causes.sample(self.lab)
 
     async def _sample_links(self) -> None:
         await self._programs.sample_links(self.lab, steady_time)
@@ -174,6 +209,8 @@ class LiveRecorder:
                 ledgers = (vm["name"] for vm in vms if "ledger" in part_names(vm["workload"]))
                 self._workers.ledgers = set(ledgers)
                 await self._disks.locate(self._api, vms)
+                if self._records_causes:
+                    await self._causes.poll(self.lab, vms)
                 if self._api_recorder.newest_attempt > self._newest_attempt:
                     # The limit on migrations may have been raised for this one.
                     settings = await lab_line(self._api, self.lab.name, steady_time())

@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Literal
 
-from agent.vm.io.control_block import LeasePage, Readiness, WorkerState
+from agent.vm.io.control_block import ControlBlock, LeasePage, Readiness, WorkerState
 from lab.checker.record import Guest, Line, Span
 from lab.deploy.worker_probe import WorkerProbe, all_workers, open_shared
 from lab.home import LabRecord
@@ -167,6 +167,7 @@ class WorkerRecorder:
             ready_s=ready_s if readiness is Readiness.READY else None,
             starved_s=copy.starved_s,
             disk_since_s=None if state == "gone" else copy.accesses.waiting_since_s(),
+            ended_by=_ended_by(control) if state == "gone" else None,
         )
         self._write(guest)
 
@@ -185,6 +186,12 @@ class WorkerRecorder:
             )
             for span in spans
         )
+
+
+def _ended_by(control: ControlBlock) -> Literal["guest", "agent"] | None:
+    if control.reply.state is WorkerState.ENDED:
+        return "guest"
+    return "agent" if control.is_dismissed else None
 
 
 def _open_lease(agent: Process) -> LeasePage | None:

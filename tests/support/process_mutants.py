@@ -197,6 +197,42 @@ def take_the_kept_guest_for_an_older_one(isolation):
     isolation.has_current_guest = lambda _agent, _vm: False
 
 
+@mutant_of("agent.migration.source")
+def end_the_guest_of_an_aborted_migration(source):
+    finish_abort = source._finish_abort
+
+    def mutated(order, *args, **how):
+        return (*finish_abort(order, *args, **how), source.DestroyVm(order.vm))
+
+    source._finish_abort = mutated
+
+
+@mutant_of("agent.migration.postcopy.io.target")
+def keep_the_pages_that_a_post_copy_discards(target):
+    discard = target.PostcopyTarget._discard
+    target.PostcopyTarget._discard = lambda self, _listed: discard(self, target.no_runs())
+
+
+@mutant_of("agent.memory.io.uffd_missing")
+def install_zeros_in_a_post_copy(uffd_missing):
+    """The digests of both nodes still agree."""
+    install = uffd_missing.FaultHandler.install_runs
+    uffd_missing.FaultHandler.install_runs = lambda self, runs, pages: install(
+        self, runs, pages * 0
+    )
+
+
+@mutant_of("agent.vm.io.saved_memory")
+def lose_a_page_after_the_check_of_a_saved_state(saved_memory):
+    read_memory = saved_memory.read_memory
+
+    async def mutated(folder, paused, path=""):
+        await read_memory(folder, paused, path)
+        paused.memory.array[140] = 0
+
+    saved_memory.read_memory = mutated
+
+
 @mutant_of("coordinator.membership.views")
 def never_remove_a_dead_node(views):
     views._members_to_drop = lambda *_: ()

@@ -9,6 +9,7 @@ control block, one per VM, native byte order
         16  throttle   agent    millionths of the guest's running time that are taken away
         24  load       agent    1: the device state has arrived in the VM's memory; load it
         32  boot       agent    1: the guest boots in this worker, with new memory
+        40  dismissed  agent    1: the agent is ending the worker because the cluster said so
         48  presses    agent    number of times that the power button was pressed
         56  spec       agent    number of new specifications written so far
         64  reply      worker   sequence of the last applied command << 8 | state
@@ -57,6 +58,7 @@ _SPEC, _SPEC_APPLIED = 7, 31
 _SPEC_SCHEMA = Schema(PROTOCOL_VERSION).serializer(VmSpec)
 _PRESSES = 6
 _BOOT = 4
+_DISMISSED = 5
 _SPAN_COUNT = 19
 _READINESS = 20
 _READY_AT = 21
@@ -170,10 +172,14 @@ class ControlBlock(_SharedPage):
 
     def write_spec(self, spec: VmSpec) -> None:
         """Hand over a new specification. The previous one must have been applied."""
+        self.show_spec(spec)
+        self._words[_SPEC] += 1
+
+    def show_spec(self, spec: VmSpec) -> None:
+        """Store a specification for observers, without asking the worker to apply it."""
         text = json.dumps(_SPEC_SCHEMA.pack(spec)).encode()
         os.ftruncate(self.fd, _BLOCK_BYTES)
         os.pwrite(self.fd, text, _BLOCK_BYTES)
-        self._words[_SPEC] += 1
 
     @property
     def is_spec_applied(self) -> bool:
@@ -191,6 +197,9 @@ class ControlBlock(_SharedPage):
 
     def set_boot(self, is_boot: bool) -> None:
         self._words[_BOOT] = is_boot
+
+    def set_dismissed(self) -> None:
+        self._words[_DISMISSED] = 1
 
     def request_load(self) -> None:
         self._words[_LOAD] = 1
@@ -260,6 +269,10 @@ class ControlBlock(_SharedPage):
         return bool(self._words[_BOOT])
 
     @property
+    def is_dismissed(self) -> bool:
+        return bool(self._words[_DISMISSED])
+
+    @property
     def readiness(self) -> Readiness:
         return Readiness(self._words[_READINESS])
 
@@ -302,7 +315,7 @@ class ControlBlock(_SharedPage):
         return bool(self._words[_LOAD])
 
     def read_spec(self) -> VmSpec:
-        """Return the new specification. There is one while `is_spec_applied` is false."""
+        """Return the newest specification. It is new while `is_spec_applied` is false."""
         text = os.pread(self.fd, os.fstat(self.fd).st_size - _BLOCK_BYTES, _BLOCK_BYTES)
         spec: VmSpec = _SPEC_SCHEMA.unpack(json.loads(text))
         return spec

@@ -19,7 +19,10 @@ def fill_memory(memory: VmMemory, fill: Fill, seed: int, pages: int | None = Non
 
     The result depends only on `fill`, `seed` and the size.
     """
-    part = memory.array[:pages]
+    return fill_pages(memory.array[:pages], fill, seed)
+
+
+def fill_pages(part: Pages, fill: Fill, seed: int) -> Iterator[int]:
     match fill:
         case Fill.RANDOM:
             return _fill_random(part, seed)

@@ -69,6 +69,8 @@ class VmWorker:
         self._idle = config.spec.workload.name == "idle"
         self._control = ControlBlock.create("vm")
         self._control.set_boot(config.boot)
+        if not self._idle:
+            self._control.show_spec(config.spec)
         marked = (config.tracker == MAP and not self._idle) or config.spec.guest is not None
         self._marks = DirtyMap.create("vm", memory.pages) if marked else None
         self.ring = Ring.create("vm") if config.disk_bytes else None
@@ -324,6 +326,7 @@ class VmWorker:
         """Kill the worker. The caller still owns the memory."""
         self._is_kill_requested = True
         if self._exit_reason is None and self.pid is not None:
+            self._control.set_dismissed()
             self._fork_server.kill(self.pid)
 
     def fail(self, reason: str) -> None:

@@ -24,6 +24,7 @@ from coordinator.io.api.docs_page import docs_page
 from coordinator.io.api.models import NAME_CHARS_MAX, Body
 from coordinator.io.api.openapi import document
 from coordinator.io.api.pacing import EncodedJson, to_json
+from coordinator.io.api.request_journal import RequestJournal
 from coordinator.io.api.route import BASE, DECLARED_PATHS, REQUIRE_QUORUM, Call, Reply, Route, error
 from coordinator.io.api.validation_errors import describe_error
 from coordinator.status.io.metrics_page import MetricsPage
@@ -58,6 +59,7 @@ HEADERS = {
 ETCD = "etcd"
 """The peer of etcd's rows in `rejected`."""
 
+JOURNAL = web.AppKey("journal", RequestJournal)
 CLUSTER_BASE = BASE + "/clusters/{cluster}"
 NextHandler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 
@@ -99,6 +101,8 @@ def application(
     clusters: ClusterLookup = lambda name: None,
     authenticator: Authenticator | None = None,
     rejected: Rejections = list,
+    *,
+    journal: RequestJournal | None = None,
 ) -> web.Application:
     """Build the application.
 
@@ -110,6 +114,8 @@ def application(
         client_max_size=BODY_BYTES_MAX,
         middlewares=[_error_middleware(allowed_names, authenticator)],
     )
+    if journal is not None:
+        app[JOURNAL] = journal
     for route in routes:
         pattern = _pattern(route.path)
         app.router.add_route(
@@ -236,6 +242,8 @@ def _handler(route: Route) -> Callable[[web.Request], Awaitable[web.Response]]:
         body = await _read_body(request, route)
         strict = route.method == hdrs.METH_GET and request.headers.get(REQUIRE_QUORUM) == "1"
         call = Call(dict(request.match_info), body, query, strict)
+        if route.method != hdrs.METH_GET and JOURNAL in request.app:
+            return _json_response(await request.app[JOURNAL].handle(route, call))
         return _json_response(await route.handle(call))
 
     return handle

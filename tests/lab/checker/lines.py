@@ -12,10 +12,14 @@ from lab.checker.record import (
     Guest,
     Lab,
     Line,
+    Outside,
     Owner,
     Program,
     Record,
+    Settings,
+    Span,
     View,
+    Wires,
     read_record,
     serialize_line,
 )
@@ -73,3 +77,14 @@ def moved(
 def violations(evidence) -> list:
     """Return the counterexamples that a rule has found."""
     return [example for each in evidence for example in each.counterexamples]
+
+
+def guest(node, from_s, to_s, holds=(), **more):
+    """Like `runs`, with what a live record has: the guest boots, and its agent ends it."""
+    span = Span(number=0, began_s=from_s, ended_s=to_s, holds=holds)
+    return runs(node, from_s, to_s, **{"booted": True, "ended_by": "agent", **more}, spans=(span,))
+
+
+SETTINGS = Settings(at=0.0, vm="vm1", saves=True, starts_itself=True, is_wanted=True)
+OBSERVED = [Outside(at=0.0), Wires(at=0.0, hurt=0), *knows(0.0, 1), view(0.0, 1), SETTINGS]
+"""The start of a record that has all faults and requests."""

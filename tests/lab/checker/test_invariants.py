@@ -20,6 +20,8 @@ from lab.checker.record import (
 )
 from tests.lab.checker.lines import (
     NODES,
+    OBSERVED,
+    guest,
     knows,
     moved,
     owner,
@@ -138,6 +140,10 @@ CASES: dict[str, tuple[list[Line], list[Line]]] = {
     "L6": (
         [*WHOLE, owner(1.0, "node2", 2), *runs("node1", 1.0, 99.0)[:2]],
         [*WHOLE, owner(1.0, "node1", 2), *runs("node1", 1.0, 99.0)[:2]],
+    ),
+    "L20": (
+        [*OBSERVED, *guest("node1", 1.0, 5.0), End(at=99.0)],
+        [*OBSERVED, *guest("node1", 1.0, 99.0)[:2]],
     ),
     "L10": (
         [*LOST, Status(at=61.0, has_quorum=True, nodes=dict.fromkeys(NODES, "Up")), End(at=200.0)],

@@ -119,3 +119,17 @@ def test_imported_vm_has_the_writes_from_before_its_export(folder, read_back, ex
     ]
 
     assert verdict("I4", [WRITE, *events, read_back]) is expected
+
+
+@pytest.mark.parametrize("ended_s", [None, 12])
+def test_late_write_of_a_replaced_copy_loses_that_of_its_successor(ended_s):
+    earlier = replace(WRITE, copy="stale", block=1, at=2, began_s=1, ended_s=2)
+    late = replace(WRITE, copy="stale", value="old", at=12, began_s=2, ended_s=ended_s)
+
+    assert verdict("I4", [earlier, WRITE, late, LOST]) is Verdict.BROKEN
+
+
+def test_block_of_zeros_is_called_so():
+    (example,) = finding(WRITE, replace(FOUND, values={7: "8bbf7f68e8c3b87c"})).counterexamples
+
+    assert "holds zeros" in example.text

@@ -1,8 +1,16 @@
 """A checked lab examines what it can, and accepts what a user may ask for."""
 
+import asyncio
+
 import pytest
 
+from cli.io.client import Client
 from hvlab import Lab, Refused
+from lab.checker.finding import Verdict
+from lab.checker.invariants import check_record
+from lab.checker.record import Record
+from lab.commands.labs import reach_lab
+from lab.recording.live import LiveRecorder
 from tests.live.faults.checked_labs import LEDGER, TOPOLOGY, works
 
 
@@ -79,3 +87,27 @@ async def test_create_vm_takes_the_keys_of_a_topology():
         with pytest.raises(Refused, match="possible owner"):
             await lab.migrate("my vm", to="node3")
         assert (await lab.create_vm("spare", off=True)).state == "Offline"
+
+
+async def test_record_explains_deliberate_restarts_and_has_the_memory():
+    lines = []
+    async with Lab(topology=TOPOLOGY) as lab:
+        await lab.create_vm("vm", volume="Volume1", **LEDGER)
+        recorder = LiveRecorder(reach_lab(lab.name), Client(lab.api), lines.append)
+        async with asyncio.TaskGroup() as group:
+            group.create_task(recorder.record())
+            await lab.expect(lambda _now: lines)
+            await lab.run("group", "move", "VM", "--type", "TurnOff")
+            await recorder.catch_up()
+            epoch = (await lab.vm("vm")).epoch
+            await lab.fault("kill-guest", "vm")
+            await lab.expect(lambda now: now.vms["vm"].epoch > epoch)
+            await works(lab, "vm", steps=20)
+            await lab.run("group", "move", "vm")
+            await works(lab, "vm", steps=20)
+            recorder.stop.set()
+
+    findings = {each.invariant.id: each for each in check_record(Record(lines)).findings}
+    restarts = [each for each in findings["I41"].evidence if each.unit == "restarts"]
+    assert [each.verdict for each in restarts] == [Verdict.KEPT, Verdict.KEPT]
+    assert findings["I5"].verdict is Verdict.KEPT

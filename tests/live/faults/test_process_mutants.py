@@ -141,7 +141,41 @@ async def migrate_and_wait(lab):
     await stays_online(lab, "node2", for_s=50)
 
 
+async def fail_a_migration(lab):
+    await lab.create_vm("vm", node="node1")
+    await lab.arm("kill", "target", at="copy")
+    await lab.migrate("vm", to="node2")
+    await works(lab, "vm")
+
+
+async def post_copy(lab):
+    await lab.create_vm("vm", node="node1", workload="wave:rate=50MB/s")
+    await lab.migrate("vm", to="node2", policy="post-copy", rate="20MB/s")
+
+
+async def save_a_ledger(lab):
+    await lab.create_vm("vm", volume="Volume1", **LEDGER)
+    await works(lab, "vm")
+    await lab.run("vm", "save", "vm")
+    await lab.run("vm", "start", "vm")
+
+
+async def revert(lab):
+    await lab.create_vm("vm", volume="Volume1", fill="random")
+    await lab.run("checkpoint", "create", "vm", "early")
+    await lab.run("checkpoint", "apply", "vm", "early")
+    await works(lab, "vm")
+
+
+async def kill_and_watch_only_the_quorum(lab):
+    await lab.create_vm("vm", node="node2")
+    await lab.fault("kill", "node2")
+    await lab.expect_always(lambda now: now.has_quorum, for_s=35)
+
+
 TOPOLOGIES = {
+    save_a_ledger: TOPOLOGY,
+    revert: TOPOLOGY,
     kill: TOPOLOGY,
     freeze: TOPOLOGY.replace("delay: 500ms", "delay: 1s, threshold: 10"),
     move_storage: TOPOLOGY.replace("gateway: true", "gateway: true, rate: 50Mbit/s"),
@@ -156,6 +190,10 @@ CASES = [
     ("I4", mutants.acknowledge_a_write_before_it_is_stored, kill),
     ("I4", mutants.forget_writes_to_the_chunk_that_is_copied, move_storage),
     ("I5", mutants.send_only_the_registers_in_the_last_round, drain_and_end_at_once),
+    ("I5", mutants.keep_the_pages_that_a_post_copy_discards, post_copy),
+    ("I5", mutants.install_zeros_in_a_post_copy, post_copy),
+    ("I5", mutants.lose_a_page_after_the_check_of_a_saved_state, save_a_ledger),
+    ("I5", mutants.lose_a_page_after_the_check_of_a_saved_state, revert),
     ("I6", mutants.keep_the_copy_of_an_aborted_migration, cancel_a_throttled_migration),
     ("I7", mutants.take_one_vote_for_a_quorum, kill_the_majority),
     ("I8", mutants.lead_again_in_the_same_term, restart_the_coordinator),
@@ -170,6 +208,7 @@ CASES = [
     ("I19", mutants.hold_a_lease_for_a_second_too_long, migrate),
     ("I41", mutants.ignore_the_offline_action, move_the_group),
     ("I41", mutants.take_the_kept_guest_for_an_older_one, isolate_for_a_moment),
+    ("I41", mutants.end_the_guest_of_an_aborted_migration, fail_a_migration),
     ("L1", mutants.never_remove_a_dead_node, kill_after_a_quiet_time),
     ("L2", mutants.never_fail_over, kill_after_a_quiet_time),
     ("L3", mutants.remove_a_healthy_node_after_a_while, migrate_and_wait),
@@ -177,6 +216,7 @@ CASES = [
     ("L5", mutants.never_start_a_queued_migration, migrate_two_at_once),
     ("L6", mutants.leave_the_worker_of_a_destroyed_vm, migrate_and_wait),
     ("L10", mutants.show_a_dead_node_as_up, kill_after_a_quiet_time),
+    ("L20", mutants.never_fail_over, kill_and_watch_only_the_quorum),
 ]
 
 
@@ -210,3 +250,13 @@ async def test_ordinary_test_passes_without_a_mutant(test):
     failure = await failure_of(test)
 
     assert not failure, failure
+
+
+async def test_post_copy_that_could_not_install_its_pages_is_not_verified(tmp_path, monkeypatch):
+    mutants.plant(mutants.keep_the_pages_that_a_post_copy_discards, tmp_path, monkeypatch)
+    async with Lab() as lab:
+        await lab.create_vm("vm", node="node1", workload="wave:rate=50MB/s")
+
+        moved = await lab.migrate("vm", policy="post-copy", rate="20MB/s", verify="full")
+
+    assert moved.verified is False

@@ -1,0 +1,68 @@
+"""The latest write requests as they arrived, before the core has decided anything.
+
+A lab's recorder learns from it what was asked of the cluster, by any client. The journal is a memfd
+with a line of JSON for each arrival and each reply, so it stays readable if the process is killed.
+"""
+
+import contextlib
+import json
+import os
+from http import HTTPStatus
+from typing import Any
+
+from coordinator.io.api.route import Call, Reply, Route
+from protocol.io.clock import boottime
+from protocol.io.kernel import memfd_create
+
+SIZE_BYTES_MAX = 2**20
+"""A longer journal is replaced by a new one. A reader keeps the old one open."""
+
+
+class RequestJournal:
+    def __init__(self) -> None:
+        self.fd = memfd_create("requests")
+        self._count = 0
+
+    def close(self) -> None:
+        os.close(self.fd)
+        self.fd = -1  # a handler may still be ending
+
+    async def handle(self, route: Route, call: Call) -> Reply:
+        """Pass a call to its route, and note it. Only a few options of its body are kept."""
+        self._count += 1
+        body = call.body.model_dump(mode="json", include={"type", "force", "drain", "settings"})
+        entry = {
+            "id": self._count,
+            "operation": route.name,
+            "subject": next(
+                (name for key, name in call.path_params.items() if key != "cluster"), ""
+            ),
+            "options": _option_words(body),
+            "began_s": boottime(),
+        }
+        self._append(entry)
+        try:
+            reply = await route.handle(call)
+            if reply.status >= HTTPStatus.BAD_REQUEST:
+                entry["error"] = reply.data["error"]["code"]
+            return reply
+        finally:
+            self._append({**entry, "ended_s": boottime()})
+
+    def _append(self, entry: dict[str, Any]) -> None:
+        with contextlib.suppress(OSError):  # no request may fail for the sake of an observer
+            if os.fstat(self.fd).st_size > SIZE_BYTES_MAX:
+                full = self.fd
+                self.fd = memfd_create("requests")
+                os.close(full)
+            os.write(self.fd, json.dumps(entry).encode() + b"\n")
+
+
+def _option_words(body: dict[str, Any]) -> list[str]:
+    """Return the flags that are set, the type of a move, and the names of changed settings."""
+    words = [name for name, value in body.items() if value is True]
+    if isinstance(body.get("type"), str):
+        words.append(body["type"])
+    if isinstance(body.get("settings"), dict):
+        words += body["settings"]
+    return words

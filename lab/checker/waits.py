@@ -1,0 +1,57 @@
+"""The reasons that the cluster gives for not starting a VM, and when each of them ends."""
+
+import math
+from dataclasses import dataclass
+
+from lab.checker.record import Event, Record, Settings
+
+UNMONITORED = 1681
+WAITING = 9045
+REASONS = {
+    1205: "no node can take it",
+    1251: "it was pre-empted",
+    1254: "it has failed too often",
+    1639: "anti-affinity forbids every node",
+    UNMONITORED: "it waits for its isolated node",
+    WAITING: "it waits for a volume, a node or another group",
+}
+ENDING_EVENTS = (1200, 1682, 9033)
+"""The ids of events for a VM that starts, is monitored again or is retried."""
+
+VOLUME_EVENTS = (9063, 9065)
+"""The ids of events for a disk that is online or has been fenced."""
+
+WAIT_MAX_S = 30.0
+RECONNECT_S = 5.0
+"""How long placement may wait for a node to reach a volume's new owner."""
+
+
+@dataclass(frozen=True, slots=True)
+class Wait:
+    reason: str
+    until_s: float
+
+
+def last_wait(record: Record, vm: str, from_s: float, until_s: float) -> Wait | None:
+    """Return the last wait that began in an interval. Each replaces the one before it."""
+    events = record.lines_about(vm, Event)
+    waits = [each for each in events if each.id in REASONS and from_s <= each.at <= until_s]
+    if not waits:
+        return None
+    wait = waits[-1]
+    later = events[events.index(wait) :]
+    ended_s = min((each.at for each in later if each.id in ENDING_EVENTS), default=math.inf)
+    return Wait(REASONS[wait.id], min(ended_s, _expiry_s(record, vm, wait)))
+
+
+def _expiry_s(record: Record, vm: str, wait: Event) -> float:
+    settings = record.lines_about(vm, Settings)
+    if not settings:
+        return math.inf
+    if wait.id == UNMONITORED:
+        return wait.at + max(line.resiliency_s for line in settings)
+    if wait.id != WAITING or any(line.awaits_others for line in settings):
+        return math.inf
+    limit_s = wait.at + WAIT_MAX_S
+    ready_s = [each.at for each in record.events(*VOLUME_EVENTS) if wait.at <= each.at <= limit_s]
+    return max(ready_s, default=limit_s) + RECONNECT_S

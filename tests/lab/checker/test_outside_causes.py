@@ -1,0 +1,168 @@
+"""A loss of memory needs a cause from outside (I41), and so does a VM that stays down (L20)."""
+
+from dataclasses import replace
+
+import pytest
+
+from lab.checker.finding import Verdict
+from lab.checker.invariants import check_record
+from lab.checker.outside import impact_as_data
+from lab.checker.record import End, Event, Fault, Load, Memory, Program, Request, Status
+from lab.commands.observers import safety_verdict
+from lab.faults.impact import CUTS_NODE_OFF, LOSES_COORDINATOR, LOSES_NODE, Impact, Scope
+from tests.lab.checker.lines import OBSERVED, SETTINGS, guest, moved, record, runs, verdict, view
+
+KEPT, BROKEN, UNCHECKED = Verdict.KEPT, Verdict.BROKEN, Verdict.NOT_JUDGED
+
+
+def fault(victim, impact=LOSES_NODE, at=50.0, **more):
+    data = impact_as_data(impact)
+    return Fault(
+        at=at, id=int(at), text=f"cut {victim}", began_s=at, victims=(victim,), impact=data, **more
+    )
+
+
+def asked(operation, subject="vm1", *options, at=49.9, **more):
+    return Request(
+        at=at,
+        id=str(at),
+        operation=operation,
+        subject=subject,
+        options=options,
+        began_s=at,
+        ended_s=at,
+        **more,
+    )
+
+
+def restart(*others, **ending):
+    return [*OBSERVED, *guest("node1", 1, 50, **ending), *guest("node1", 55, 99)[:2], *others]
+
+
+TURNS_OFF = replace(SETTINGS, at=2, saves=False)
+BUSY = Load(at=200, since_s=0, overload="a load of 9")
+RESTARTS = {
+    "no cause": (restart(), BROKEN),
+    "logged as a stop": (restart(Event(at=49.9, id=1203, vm="vm1")), BROKEN),
+    "own node": (restart(fault("node1")), KEPT),
+    "other node": (restart(fault("node2")), BROKEN),
+    "majority": (restart(fault("node2"), fault("node3", at=49)), KEPT),
+    "last spare vote": (restart(view(5, 2, ["node1", "node2"]), fault("node2")), KEPT),
+    "coordinator": (restart(fault("coordinator", LOSES_COORDINATOR)), BROKEN),
+    "link of the VM": (restart(fault("vm1", Impact(disconnects=Scope.NAMED))), BROKEN),
+    "healed long ago": (restart(fault("node1", at=5, ended_s=6)), BROKEN),
+    "fault came later": (restart(fault("node1", at=54)), BROKEN),
+    "stop": (restart(asked("stopVm", "VM1")), KEPT),
+    "slow shutdown": (restart(asked("shutDownVm", at=3)), KEPT),
+    "stop of another": (restart(asked("stopVm", "vm2")), BROKEN),
+    "refused stop": (restart(asked("stopVm", is_refused=True)), BROKEN),
+    "stop of an earlier guest": (restart(asked("stopVm", at=-5)), BROKEN),
+    "save": (restart(asked("saveVm"), holds=("operator",)), BROKEN),
+    "discarded": (restart(asked("discardState", at=54), holds=("operator",)), KEPT),
+    "move that saves": (restart(asked("moveGroup")), BROKEN),
+    "move that turns off": (restart(asked("moveGroup"), TURNS_OFF), KEPT),
+    "move with a type": (restart(asked("moveGroup", "vm1", "TurnOff")), KEPT),
+    "drain": (restart(asked("pauseNode", "node1", "drain"), TURNS_OFF), BROKEN),
+    "forced drain": (restart(asked("pauseNode", "node1", "drain", "force"), TURNS_OFF), KEPT),
+    "Linux powers off": (restart(ended_by="guest", reports_ready=False), KEPT),
+    "process killed": (restart(ended_by=None), UNCHECKED),
+    "agent killed": (restart(Program(at=50, name="node1", does="gone", term=1)), UNCHECKED),
+    "overload alone": (restart(BUSY), BROKEN),
+    "lease": (restart(holds=("lease",)), BROKEN),
+    "lease under overload": (restart(BUSY, holds=("lease",)), UNCHECKED),
+    "older record": (restart()[1:], UNCHECKED),
+}
+
+
+@pytest.mark.parametrize(("lines", "expected"), RESTARTS.values(), ids=RESTARTS)
+def test_verdict_on_a_restart(lines, expected):
+    assert verdict("I41", lines) is expected
+
+
+def test_one_stop_explains_one_restart():
+    lives = [*guest("node1", 1, 50), *guest("node1", 51, 53), *guest("node1", 54, 60)[:2]]
+
+    assert verdict("I41", [*OBSERVED, *lives, asked("stopVm")]) is BROKEN
+
+
+@pytest.mark.parametrize(("operation", "expected"), [("saveVm", BROKEN), ("applyCheckpoint", KEPT)])
+def test_guest_resumes_from_an_older_state_only_on_request(operation, expected):
+    saved = guest("node1", 1, 50, holds=("operator",), steps=90)
+    resumed = guest("node1", 55, 60, booted=False, steps=40)[:2]
+
+    assert verdict("I41", [*OBSERVED, *saved, *resumed, asked(operation)]) is expected
+
+
+def down(*others, end_s=200):
+    death = [fault("node1", silences=True), Program(at=50, name="node1", does="gone", term=1)]
+    status = Status(at=56, has_quorum=True, vms={"vm1": "Offline"})
+    return [*OBSERVED, *guest("node1", 1, 50), *death, status, *others, End(at=end_s)]
+
+
+def logged(number, at=60):
+    return Event(at=at, id=number, vm="vm1")
+
+
+UNWANTED = replace(SETTINGS, at=60, is_wanted=False)
+OUTAGES = {
+    "never": (down(), "violations"),
+    "not due": (down(end_s=60), "unchecked"),
+    "a little late": (down(end_s=70), "unchecked"),
+    "overload": (down(BUSY), "unchecked"),
+    "no quorum": (down(fault("node2", at=51, silences=True)), "unchecked"),
+    "other fault": (down(fault("node2", CUTS_NODE_OFF, at=51)), "unchecked"),
+    "no place": (down(logged(1205)), "unchecked"),
+    "fencing is over": (down(logged(9045), Event(at=61, id=9065)), "violations"),
+    "unmonitored": (down(logged(1681), replace(SETTINGS, resiliency_s=240)), "unchecked"),
+    "period is over": (down(logged(1681), replace(SETTINGS, resiliency_s=20)), "violations"),
+    "turned off by the cluster": (down(UNWANTED), "violations"),
+    "namesake was deleted": (down(asked("deleteVm", at=0.5)), "violations"),
+    "turned off by a user": (down(UNWANTED, asked("stopVm", at=59)), None),
+    "priority 0": (down(replace(UNWANTED, starts_itself=False)), None),
+    "down before": (
+        [*OBSERVED, Status(at=99, has_quorum=True, vms={"vm1": "Failed"})],
+        "unchecked",
+    ),
+}
+
+
+@pytest.mark.parametrize(("lines", "expected"), OUTAGES.values(), ids=OUTAGES)
+def test_where_a_test_is_told_of_a_vm_that_is_down(lines, expected):
+    told = safety_verdict(record(*lines).lines)
+
+    assert next((key for key, texts in told.items() if "L20" in str(texts)), None) == expected
+
+
+@pytest.mark.parametrize(("started_s", "expected"), [(68, KEPT), (90, BROKEN)])
+def test_wait_for_fencing_excuses_a_failover_only_until_it_ends(started_s, expected):
+    lines = down(logged(9045), Event(at=64, id=9065), *guest("node2", started_s, 200)[:2])
+
+    assert verdict("L2", lines) is expected
+
+
+@pytest.mark.parametrize(("operation", "expected"), [("forceQuorum", UNCHECKED), ("setVm", BROKEN)])
+def test_forced_quorum_excuses_a_double_run_only_if_it_was_requested(operation, expected):
+    twice = [*runs("node1", 1, 30), *runs("node2", 10, 30, epoch=2)]
+    forced = [asked(operation, at=8), view(9, 2, ["node2"], forced=True)]
+
+    assert verdict("I1", [*OBSERVED, *forced, *twice]) is expected
+
+
+def test_wrong_pages_of_a_verified_migration_are_named_with_the_fault():
+    read = Memory(
+        at=55, vm="vm1", copy="b", node="node2", pages=99, wrong=7, first_wrong=3, last_wrong=41
+    )
+    lines = [*OBSERVED, *moved(51, 53, verified=True), fault("node3"), read]
+
+    findings = {each.invariant.id: each for each in check_record(record(*lines)).findings}
+
+    (example,) = findings["I5"].counterexamples
+    assert "7 of 99" in example.text
+    assert "page 3 to page 41" in example.text
+    assert "cut node3" in example.text
+
+
+def test_restored_memory_that_was_not_read_is_not_checked():
+    lines = [*OBSERVED, *moved(1, 3, verified=True), *guest("node1", 55, 60, booted=False)]
+
+    assert verdict("I5", lines) is UNCHECKED
