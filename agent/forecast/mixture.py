@@ -45,7 +45,7 @@ def _nonnegative_least_squares(a: FloatArray, b: FloatArray) -> FloatArray:
         if slope[best] <= _EPSILON:
             break
         used[best] = True
-        while True:
+        for _ in range(columns):  # each pass drops a column, unless rounding keeps it
             trial = np.zeros(columns)
             trial[used] = np.linalg.lstsq(a[:, used], b, rcond=None)[0]
             negative = used & (trial <= _EPSILON)

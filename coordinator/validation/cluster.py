@@ -127,7 +127,7 @@ def consistency(facts: Facts) -> Finding:
     if not rows:
         return not_checked("The cluster has no shared volumes.")
     for row in rows:
-        is_mounted = row["state"] == ResourceState.ONLINE.value
+        is_mounted = row["state"] in ("direct", "redirected")
         finding.examined[row["name"]] = int(is_mounted)
         if row["reason"]:
             finding.warn(f"Volume {row['name']} is {row['state']}: {row['reason']}")

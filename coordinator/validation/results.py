@@ -26,6 +26,7 @@ Data = dict[str, Any]
 BYTES_MAX = 768 * 1024
 ROWS_MAX = 1000
 LINES_MAX = 500
+LINES_OF_SHORTENED_TEST = 5
 REASONS_MAX = 4
 CELL_CHARS_MAX = 400
 
@@ -60,7 +61,7 @@ def final_row(
 ) -> Data:
     """Return the final row, with all applicable tests, selected or not, and the overall result."""
     listed = applicable_tests(has_cluster)
-    tests = _fit_to_row([results.get(test.name) or _unselected(test) for test in listed])
+    tests = [results.get(test.name) or _unselected(test) for test in listed]
     verdicts = [Verdict(test["result"]) for test in tests]
     overall = approval(verdicts)
     is_inconclusive = Verdict.FAILED not in verdicts and any(
@@ -82,7 +83,7 @@ def final_row(
         "sentence": sentence,
         "not_checked": not_checked,
         "categories": categories(tests),
-        "tests": tests,
+        "tests": _fit_to_row(tests),
     }
 
 
@@ -100,16 +101,31 @@ def _not_checked(tests: Collection[Data]) -> list[str]:
 
 
 def _fit_to_row(tests: list[Data]) -> list[Data]:
-    """Drop the largest tables until the results fit into one store row."""
-    while (size := len(pack({"tests": tests}))) > BYTES_MAX:
-        longest = max(range(len(tests)), key=lambda at: len(pack({"": tests[at]["tables"]})))
-        line = Line(
-            Verdict.SUCCESS,
-            f"This test's tables were omitted because the report was too large ({size} bytes).",
-        )
-        lines = [*tests[longest]["lines"], _line(line)]
-        tests[longest] = {**tests[longest], "tables": [], "lines": lines}
+    """Shorten the largest parts until the results fit into one store row: tables, then lines."""
+    size = len(pack({"tests": tests}))
+    excess_bytes = size - BYTES_MAX
+    for key, shorten in (("tables", _without_tables), ("lines", _with_worst_lines)):
+        sizes = [len(pack({"": test[key]})) for test in tests]
+        for at in sorted(range(len(tests)), key=sizes.__getitem__, reverse=True):
+            if excess_bytes <= 0:
+                return tests
+            shortened = shorten(tests[at], f"because the report was too large ({size} bytes).")
+            if (saved_bytes := len(pack(tests[at])) - len(pack(shortened))) > 0:
+                tests[at] = shortened
+                excess_bytes -= saved_bytes
     return tests
+
+
+def _without_tables(test: Data, reason: str) -> Data:
+    note = Line(Verdict.SUCCESS, f"This test's tables were omitted {reason}")
+    return {**test, "tables": [], "lines": [*test["lines"], _line(note)]}
+
+
+def _with_worst_lines(test: Data, reason: str) -> Data:
+    lines = sorted(test["lines"], key=lambda line: line["result"] != test["result"])
+    omitted = len(lines) - LINES_OF_SHORTENED_TEST
+    note = Line(Verdict.SUCCESS, f"{omitted} of this test's lines were omitted {reason}")
+    return {**test, "lines": [*lines[:LINES_OF_SHORTENED_TEST], _line(note)]}
 
 
 def categories(tests: Collection[Data]) -> list[Data]:

@@ -149,6 +149,12 @@ def multipath(facts: Facts) -> Finding:
     result = new_finding(facts)
     for disk, views in facts.disks():
         result.examine(_subject(facts, disk), sum(view.paths for _, view in views), "paths")
+        if disk in facts.disk_names and not any(view.paths_up for _, view in views):
+            result.fail(
+                f"No node reaches disk {facts.label(disk)}, which belongs to the cluster: check "
+                "the SAN and its networks."
+            )
+            continue
         for node, view in views:
             if view.paths_up < view.paths:
                 result.warn(

@@ -5,6 +5,7 @@ from dataclasses import replace
 
 import pytest
 
+from coordinator.store.interface import pack
 from coordinator.validation import results
 from coordinator.validation.catalogue import TESTS
 from coordinator.validation.disk_tests import Phase
@@ -476,3 +477,28 @@ def test_firewall_is_not_checked_towards_a_node_that_was_not_reached() -> None:
 
     assert line.verdict is Verdict.NOT_APPLICABLE
     assert "node3" in line.text
+
+
+@pytest.mark.parametrize(
+    ("disk_names", "verdict"), [({ONE: "Cluster Disk 1"}, Verdict.FAILED), ({}, Verdict.WARNING)]
+)
+def test_disk_that_no_node_reaches_fails_if_the_cluster_uses_it(disk_names, verdict):
+    known = facts()
+    known.disk_names = disk_names
+    for node in known.nodes:
+        node.inventory = replace(node.inventory, disks=(look(ONE, paths_up=0),))
+
+    assert found("Validate Microsoft MPIO-based disks", known).verdict is verdict
+
+
+def test_longest_possible_lines_are_cut_to_fit_a_row_and_keep_the_failures():
+    finding = Finding()
+    for _ in range(results.LINES_MAX - 1):
+        finding.warn("x" * 5000)
+    finding.fail("the failure")
+    tested = {test.name: results.result_data(test, finding, 0.0, 0.0) for test in TESTS}
+
+    tests = results.final_row({}, "Completed", tested, 1.0)["tests"]
+
+    assert len(pack({"tests": tests})) <= results.BYTES_MAX
+    assert {test["lines"][0]["text"] for test in tests} == {"the failure"}

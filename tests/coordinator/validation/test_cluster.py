@@ -63,3 +63,11 @@ def test_offline_volume_is_a_warning() -> None:
     known.cluster["volumes"] = ({**row, "disk": "", "owner": None, "path": ""},)
 
     assert found("Validate Volume Consistency", known).verdict is Verdict.WARNING
+
+
+@pytest.mark.parametrize("state", ["direct", "redirected"])
+def test_mounted_volume_is_examined(state) -> None:
+    known = cluster()
+    known.cluster["volumes"] = ({"name": "Volume1", "state": state, "reason": ""},)
+
+    assert found("Validate Volume Consistency", known).verdict is Verdict.SUCCESS
