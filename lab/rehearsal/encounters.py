@@ -63,3 +63,19 @@ class Encounters:
         if (rest := len(self.requests) - LISTED_MAX) > 0:
             lines.append(f"  and {rest} more")
         return "\n".join(lines)
+
+
+def describe_caught_errors(clean: Run) -> Iterator[str]:
+    """The cases derive from the clean run, so its user must know if that took an error path."""
+    known = {(each.script, each.line) for each in clean.errors}
+    known |= {(gap.script, gap.line) for gap in clean.gaps}
+    messages = {
+        describe_place(clean.place_of(error)): " ".join(error.error.split())
+        for error in clean.caught_errors
+        if (error.script, error.line) not in known
+    }
+    if messages:
+        lines = [f"  {place}: {message}" for place, message in messages.items()]
+        if (rest := len(lines) - LISTED_MAX) > 0:
+            lines[LISTED_MAX:] = [f"  and {rest} more"]
+        yield "\n".join(["The clean run caught or silenced these errors, and went on:", *lines])

@@ -217,7 +217,13 @@ class ScriptObserver:
         return list(dict.fromkeys(gaps))
 
     def errors(self) -> list[Call]:
-        entries = self._read(JournalReader(self.folder, "errors"))
+        return self._failures("errors")
+
+    def caught_errors(self) -> list[Call]:
+        return self._failures("caught")
+
+    def _failures(self, stream: str) -> list[Call]:
+        entries = self._read(JournalReader(self.folder, stream))
         return merge_entries(
             {**entry, "id": number, "result": "failed"} for number, entry in enumerate(entries)
         )
@@ -228,6 +234,6 @@ class ScriptObserver:
 
     def clear(self) -> None:
         """Delete the record of the script's work. The gaps that it has met still count."""
-        for stream in ("calls", "errors", "prompts", "sleeps", "waits"):
+        for stream in ("calls", "caught", "errors", "prompts", "sleeps", "waits"):
             for file in self.folder.glob(f"{stream}.jsonl*"):
                 file.unlink()

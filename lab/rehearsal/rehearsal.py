@@ -11,7 +11,7 @@ from hvlab.gaps import Gap
 from lab.errors import LabError
 from lab.home import Home
 from lab.rehearsal.diagnosis import Diagnosis, diagnose, diagnose_open_error
-from lab.rehearsal.encounters import Encounters
+from lab.rehearsal.encounters import Encounters, describe_caught_errors
 from lab.rehearsal.faults.case import Case
 from lab.rehearsal.faults.injector import Unfit
 from lab.rehearsal.findings import Code, Cure, Finding, Key
@@ -87,6 +87,7 @@ class Rehearsal:
             clean = self.results.clean = await self.undisturbed_run(None, homes[0])
         except Inconclusive as error:
             return f"there is no clean run: {error}"
+        self.results.notes += describe_caught_errors(clean)
         doubt = await self._confirm(judge_clean(clean), None, homes[0])
         if diagnosis := self._diagnose(clean):
             self.results.diagnosis = diagnosis

@@ -100,6 +100,9 @@ class Run:
     errors: Sequence[Call] = ()
     """The errors that the script has shown, of any command, and its calls that did not bind."""
 
+    caught_errors: Sequence[Call] = ()
+    """The errors of any command inside a `try` block whose `catch` lets the script go on."""
+
     reached: Sequence[tuple[str, Place]] = ()
     """The changing commands that it has come to, of those that `calls` may lack."""
 

@@ -185,6 +185,7 @@ class _Trial:
             gaps=gaps,
             warnings=[gap for gap in met if gap not in gaps],
             errors=self.script.errors(),
+            caught_errors=self.script.caught_errors(),
             reached=self.script.reached(),
             pids=self.pids,
             stub_files=self.setup.stub_files,

@@ -34,7 +34,7 @@ static class ClockCommands
         var metadata = new CommandMetadata(cmdlet);
         return ScriptBlock.Create($$"""
             {{ProxyCommand.GetCmdletBindingAttribute(metadata)}}
-            param({{ProxyCommand.GetParamBlock(metadata)}})
+            param({{Rehearsal.ConvertLikeAttribute.ParamBlockOf(cmdlet)}})
             process {
                 $given = @{} + $PSBoundParameters
                 $now = [Hvlab.ScriptClock]::Now

@@ -33,7 +33,9 @@ static class ErrorWatch
         var record = entry as ErrorRecord ?? (entry as IContainsErrorRecord)?.ErrorRecord;
         if (record is null or RemotingErrorRecord || record.Exception is RemoteException) return; // the other process has recorded it
         var position = record.InvocationInfo is { ScriptLineNumber: > 0 } invocation ? Internals.PositionOf(invocation) : null;
-        if (ScriptPlace.IsTooling(position) || Classify(record, entry as Exception ?? record.Exception) is not { } gap) return;
+        if (ScriptPlace.IsTooling(position)) return;
+        Rehearsal.ScriptErrors.RecordIfCaught(record, position);
+        if (Classify(record, entry as Exception ?? record.Exception) is not { } gap) return;
         if (gap.Kind == GapKind.NotOnWindows) Rehearsal.ScriptErrors.RecordUnbound(record);
         // A caught error is listed only at its `catch`, when the function that failed has left the stack.
         var running = ScriptPlace.RunningStatement();

@@ -39,8 +39,8 @@ public static class Offline
         var metadata = new CommandMetadata(cmdlet);
         return ScriptBlock.Create($$"""
             {{ProxyCommand.GetCmdletBindingAttribute(metadata)}}
-            param({{ProxyCommand.GetParamBlock(metadata)}})
-            end { [Hvlab.Rehearsal.Offline]::RecordMail($To -join ', ', $Subject) }
+            param({{ConvertLikeAttribute.ParamBlockOf(cmdlet)}})
+            process { [Hvlab.Rehearsal.Offline]::RecordMail($To -join ', ', $Subject) }
             """);
     }
 

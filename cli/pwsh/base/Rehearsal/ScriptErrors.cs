@@ -9,6 +9,7 @@ static class ScriptErrors
     const int RecordsMax = 100;
 
     static int count;
+    static int caughtCount;
 
     /// <summary>Record an error that the script's user would see.</summary>
     public static void Record(ErrorRecord error, string? command, string code, string message)
@@ -23,6 +24,21 @@ static class ScriptErrors
             ["missing_names"] = Call.MissingNamesOf(error.Exception),
         };
         Journal.Append("errors", entry, ScriptPlace.Of(position));
+    }
+
+    /// <summary>Record an error inside a `try` block after which the script goes on.</summary>
+    public static void RecordIfCaught(ErrorRecord error, System.Management.Automation.Language.IScriptExtent? position)
+    {
+        if (!ScriptClock.IsShared || caughtCount >= RecordsMax) return;
+        if (CallStack.CatchThatGoesOn() is not { } caughtAt) return;
+        Interlocked.Increment(ref caughtCount);
+        var entry = new JsonObject
+        {
+            ["cmdlet"] = error.InvocationInfo?.MyCommand?.Name ?? "",
+            ["error"] = CallArguments.Shorten(error.Exception.Message),
+            ["caught_at"] = caughtAt,
+        };
+        Journal.Append("caught", entry, ScriptPlace.Of(position));
     }
 
     /// <summary>Record a changing call that Windows could not bind either, even if the script hides that.</summary>

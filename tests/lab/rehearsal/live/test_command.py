@@ -47,7 +47,12 @@ $null = Start-Job {
     Suspend-ClusterNode node3
 }
 """
-MAIL = "Send-MailMessage -To a@b.test -From c@d.test -Subject hi -SmtpServer 127.0.0.1 -Port $Port"
+MAIL = """\
+Send-MailMessage -To a@b.test -From c@d.test -Subject hi -SmtpServer 127.0.0.1 -Port $Port `
+    -Encoding UTF8
+try { Get-Item /no/such/file -ErrorAction Stop } catch { }
+Get-Item /only/a/probe -ErrorAction SilentlyContinue
+"""
 
 
 @pytest.fixture
@@ -160,6 +165,8 @@ def test_script_with_stubs_mail_a_job_and_an_accepted_gap_passes_offline(cli, tm
     assert "mail.ps1:1: mail to a@b.test: hi" in notes
     assert f"script.ps1:4: POST https://127.0.0.1:{port}\n" in notes
     assert f"script.ps1:5: GET http://127.0.0.1:{port}\n" in notes
+    assert "mail.ps1:3: Cannot find path '/no/such/file'" in notes
+    assert "probe" not in notes
     assert "module Updates" in notes
     assert "other.ps1" not in notes
     if user_namespace_problem() is None:
