@@ -34,6 +34,9 @@ class BuildWithPrivatePackages(build_py):
             (output / package).rename(output / PRIVATE / package)
         shutil.copyfile(output / "hvlab/_finder.py", output / f"{FINDER}.py")
         (output / PTH_FILE).write_text(f"import {FINDER}; {FINDER}.install()\n", encoding="ascii")
+        # From Python 3.15 on, this file replaces the `import` line (PEP 829).
+        start_file = (output / PTH_FILE).with_suffix(".start")
+        start_file.write_text(f"{FINDER}:install\n", encoding="ascii")
 
 
 setup(cmdclass={"build_py": BuildWithPrivatePackages})

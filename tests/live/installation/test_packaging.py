@@ -169,12 +169,14 @@ def test_wheel_has_every_file_and_only_hvlab_at_the_top_level(wheel):
 
     assert {name for name in files if ".dist-info/" not in name} == {
         PTH_FILE,
+        "zzz-hvlab.start",
         "_hvlab_finder.py",
     } | {
         str(name) if name.parts[0] == "hvlab" else f"hvlab/_packages/{name}"
         for name, _ in package_files()
     }
     assert files[PTH_FILE] == b"import _hvlab_finder; _hvlab_finder.install()\n"
+    assert files["zzz-hvlab.start"] == b"_hvlab_finder:install\n"
 
 
 def test_sdist_builds_the_same_wheel(source, wheel, tmp_path):
