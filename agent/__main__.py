@@ -1,6 +1,7 @@
 """Entry point: `python -m agent --node NAME --state-dir DIR --network NET=ADDR ...`."""
 
 import argparse
+import gc
 import ipaddress
 import os
 import sys
@@ -267,8 +268,11 @@ def import_agent() -> "Callable[[argparse.Namespace, type[Source] | None], None]
     # numpy reads this on import. The agent does no linear algebra, and idle BLAS threads would cost
     # memory in every node of a lab.
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
+    gc.disable()  # imported objects stay alive, so scanning them is wasted time
     from agent.io.program import run
 
+    gc.freeze()
+    gc.enable()
     return run
 
 

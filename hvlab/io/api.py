@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import functools
 import json
 import os
 import re
@@ -52,7 +53,7 @@ async def _with_public_errors(request: Awaitable[Any]) -> Any:
 
 
 class _Transport(Transport):
-    @property
+    @functools.cached_property
     def _tls_context(self) -> ssl.SSLContext:
         return _tls_context()
 

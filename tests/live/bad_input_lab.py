@@ -3,7 +3,7 @@
 import contextlib
 import http.client
 import json
-import time
+import math
 from typing import Any
 from urllib.parse import urlsplit
 
@@ -11,6 +11,7 @@ from lab.home import LabRecord
 from lab.process.procfs import is_running, machine_memory_bytes
 from protocol.names import PAGE_BYTES
 from tests.live.cli import Cli
+from tests.support.polling import attempts
 
 MACHINE_BYTES = machine_memory_bytes() // PAGE_BYTES * PAGE_BYTES
 TOPOLOGY = f"""\
@@ -83,7 +84,7 @@ class BadInputLab(Cli):
 
     def steady(self) -> dict[str, Any]:
         """Return the snapshot once the view has committed and the heartbeats show no failure."""
-        while True:
+        for _ in attempts(math.inf):
             now = self.snapshot()
             status = now["status"]
             down = {node["name"] for node in status["nodes"] if node["state"] == "Down"}
@@ -101,9 +102,9 @@ class BadInputLab(Cli):
         On a busy machine a late heartbeat changes a network's state until the next one. Damage
         from bad input would persist, because views, terms and epochs never decrease.
         """
-        give_up_at = time.monotonic() + SETTLED_WITHIN_S
-        while (now := self.snapshot()) != before and time.monotonic() < give_up_at:
-            continue
+        for _ in attempts(SETTLED_WITHIN_S):
+            if (now := self.snapshot()) == before:
+                break
         return now
 
     def until_node(self, node: str, state: str) -> None:

@@ -5,13 +5,13 @@ import json
 import signal
 import subprocess
 import sys
-import time
 
 from tests.compatibility.live.batch import NOT_YET, TIMEOUT_S, environment
 from tests.compatibility.live.tours import HOSTS, NETWORKS, SMALL, run_all, up, wait_for_steps
 from tests.live.machines import running_machines
 from tests.support.compatibility.stored import superblock_of
 from tests.support.forked_commands import run_hvlab
+from tests.support.polling import attempts, wait_for
 
 VM_LAB = """\
 name: vms
@@ -290,24 +290,20 @@ def one_host(folder):
 
         def run(line, where=""):
             script = f"cd {folder}; if [ -e site ]; then . site/admin/env; fi"
-            deadline = time.monotonic() + TIMEOUT_S
-            while True:
+            for _ in attempts(TIMEOUT_S):
                 output = machines.run(f"{script}\n{where} hvlab {line} --json 2>log", check=False)
                 assert output, (line, (folder / "log").read_text())
                 answer = json.loads(output.splitlines()[-1])
                 if "error" not in answer:
                     return answer
                 assert answer["error"]["code"] in NOT_YET, (line, answer)
-                assert time.monotonic() < deadline, (line, answer)
+            raise AssertionError((line, answer))
 
         yield run
 
 
 def wait_for_books(run, least=1):
-    deadline = time.monotonic() + TIMEOUT_S
-    while (shown := run("vm show books"))["steps"] < least:
-        assert time.monotonic() < deadline, shown
-    return shown
+    return wait_for(lambda: run("vm show books"), lambda vm: vm["steps"] >= least, TIMEOUT_S)
 
 
 def write_hosts(folder):

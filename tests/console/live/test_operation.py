@@ -5,7 +5,6 @@ The tests share a lab, and those that break it come last.
 
 import http.client
 import re
-import time
 from collections.abc import Iterator
 from urllib.parse import urlsplit
 
@@ -15,6 +14,7 @@ from playwright.sync_api import expect
 from console.model.menus import LIVE_MIGRATE
 from tests.console.driver import Console, ConsoleLab, open_console, running_lab
 from tests.support.needs import needs_linux_guest
+from tests.support.polling import wait_for
 
 TOPOLOGY = """\
 name: operation
@@ -340,9 +340,11 @@ def test_quorum_wizard_sets_a_file_share_witness(ui, console_lab, tmp_path) -> N
 
     assert console_lab.data("quorum", "show")["witness"]["path"] == str(tmp_path)
     # A change of votes is followed by a quiet period, in which the next one is refused.
-    deadline = time.monotonic() + 60
-    while "view-pending" in console_lab.run("quorum", "set", "NodeMajority", "--json")[1]:
-        assert time.monotonic() < deadline
+    wait_for(
+        lambda: console_lab.run("quorum", "set", "NodeMajority", "--json")[1],
+        lambda output: "view-pending" not in output,
+        within_s=60,
+    )
     assert console_lab.data("quorum", "show")["mode"] == "NodeMajority"
 
 

@@ -4,7 +4,6 @@ import contextlib
 import socket
 import stat
 import subprocess
-import time
 
 import pytest
 
@@ -14,6 +13,7 @@ from protocol.auth.datagrams import DATA
 from protocol.codec import encode
 from protocol.messages import Echo
 from tests.live.cli import ROOT, WITHIN_S, Cli
+from tests.support.polling import wait_for
 
 TOPOLOGY = """\
 name: secret
@@ -30,10 +30,7 @@ def cli(tmp_path_factory):
 
 
 def until(find):
-    give_up_at = time.monotonic() + WITHIN_S
-    while not (value := find()):
-        assert time.monotonic() < give_up_at
-    return value
+    return wait_for(find, bool, WITHIN_S)
 
 
 def lines_with(path, *fragments):

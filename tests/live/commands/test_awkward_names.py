@@ -1,7 +1,6 @@
 """Every command takes and prints names as they are. The commands are read from the program."""
 
 import json
-import time
 
 import pytest
 import typer
@@ -12,6 +11,7 @@ from lab.commands.program import program
 from protocol.naming import VM_NAME_CHARS_MAX
 from tests.compatibility.live.batch import NOT_YET
 from tests.live.cli import WITHIN_S, Cli
+from tests.support.polling import attempts
 
 TOPOLOGY = """\
 name: names
@@ -168,16 +168,16 @@ def cli(tmp_path_factory):
 
 def run(cli, args):
     """Return the exit code and all output. A refusal that only means "not yet" is retried."""
-    deadline = time.monotonic() + WITHIN_S
-    while True:
+    for _ in attempts(WITHIN_S):
         code, out, err = cli.call(*args)
-        if code == EXIT_OK or "internal error" in err or time.monotonic() > deadline:
-            return code, out + err
+        if code == EXIT_OK or "internal error" in err:
+            break
         _, as_json, _ = cli.call(*args, "--json")
         if '"error"' not in as_json:
             return EXIT_OK, json.dumps(json.loads(as_json), ensure_ascii=False)
         if not any(f'"{transient}"' in as_json for transient in NOT_YET):
-            return code, out + err
+            break
+    return code, out + err
 
 
 def tour_problems(cli, lines, values):

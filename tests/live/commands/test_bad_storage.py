@@ -3,7 +3,6 @@
 import hashlib
 import json
 import subprocess
-import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -16,6 +15,7 @@ from agent.storage.csvfs.layout import SUPERBLOCK_LOCATIONS, read_superblock
 from cli.errors import EXIT_FAILED, EXIT_OK, EXIT_USAGE
 from tests.live.bad_input_lab import BadInputLab, one_line_error, short
 from tests.live.cli import ROOT, WITHIN_S
+from tests.support.polling import attempts, wait_for
 
 pytestmark = pytest.mark.live
 
@@ -76,18 +76,22 @@ class Stored(BadInputLab):
         return [blocks_by_sequence[sequence] for sequence in sorted(blocks_by_sequence)]
 
     def until(self, path: str, **wanted: Any) -> Any:
-        give_up_at = time.monotonic() + SOON_S
-        while any((row := self.get(path))[key] != value for key, value in wanted.items()):
-            assert time.monotonic() < give_up_at, row
-        return row
+        def matches(row):
+            return all(row[key] == value for key, value in wanted.items())
+
+        return wait_for(lambda: self.get(path), matches, SOON_S)
+
+    def until_redirected(self, node: str) -> None:
+        wait_for(
+            lambda: {row["node"]: row["access"] for row in self.get("/volumes/Volume1")["nodes"]},
+            lambda access: access.get(node) == "redirected",
+            SOON_S,
+        )
 
     def goes_on(self) -> bool:
         """Return whether the guest on the first volume keeps acknowledging writes."""
-        before, give_up_at = self.get("/vms/led1")["steps"], time.monotonic() + SOON_S
-        while self.get("/vms/led1")["steps"] <= before:
-            if time.monotonic() > give_up_at:
-                return False
-        return True
+        before = self.get("/vms/led1")["steps"]
+        return any(self.get("/vms/led1")["steps"] > before for _ in attempts(SOON_S))
 
     def happened(self, number: int, fragment: str) -> bool:
         code, out, _ = self.call("events", "--id", str(number), "--json")
@@ -95,9 +99,11 @@ class Stored(BadInputLab):
 
     def move(self, volume: str) -> None:
         """Move the volume off its owner as soon as another node can own it."""
-        give_up_at = time.monotonic() + SOON_S
-        while (said := self.call("csv", "move", volume, "--no-wait"))[0] != EXIT_OK:
-            assert time.monotonic() < give_up_at, said
+        wait_for(
+            lambda: self.call("csv", "move", volume, "--no-wait"),
+            lambda said: said[0] == EXIT_OK,
+            SOON_S,
+        )
 
     def fail_over(self, volume: str) -> None:
         """Take the volume from its owner without a release, which would write a checkpoint."""
@@ -348,12 +354,7 @@ def test_a_node_without_a_path_is_not_made_the_owner(lab: Stored) -> None:
     other = "node2" if owner == "node1" else "node1"
     lab.data("fault", "cut", "san", "--node", other)
     try:
-        give_up_at = time.monotonic() + SOON_S
-        while True:
-            nodes = {row["node"]: row["access"] for row in lab.get("/volumes/Volume1")["nodes"]}
-            if nodes[other] == "redirected":
-                break
-            assert time.monotonic() < give_up_at, nodes
+        lab.until_redirected(other)
         code, out, err = lab.call("csv", "move", "Volume1", "--to", other)
         assert (code, out) == (EXIT_FAILED, "")
         assert f"Node {other} cannot own Cluster Disk 1 now" in one_line_error(err)
@@ -419,15 +420,11 @@ def test_node_with_wrong_chap_secret_falls_back_to_redirected_io(
     # Earlier tests have damaged a volume, for which the restart would wait.
     assert lab.run("fault", "restart", "node2", "--no-wait")[0] == EXIT_OK
 
-    give_up_at = time.monotonic() + SOON_S
-    while True:
-        nodes = {row["node"]: row for row in lab.get("/volumes/Volume1")["nodes"]}
-        if nodes.get("node2", {}).get("access") == "redirected":
-            break
-        assert time.monotonic() < give_up_at, nodes
+    lab.until_redirected("node2")
     log = (lab.record.state_dir / "logs" / "san.log").read_text()
     assert "login-refused" in log
     assert "the peer's CHAP name or secret is wrong" in log
+    nodes = {row["node"]: row for row in lab.get("/volumes/Volume1")["nodes"]}
     assert "no path to the disk: " in nodes["node2"]["reason"]
     assert lab.goes_on()
 
