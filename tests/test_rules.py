@@ -45,7 +45,12 @@ MAY_SLEEP = {"tests/support/test_virtual_time.py", "tests/support/polling.py"}
 # It runs the tests of the store's contract again, on etcd.
 MAY_IMPORT_TESTS = {"tests/coordinator/store/io/test_etcd.py"}
 # pytest loads the plugin, and a benchmark says which package it lacks.
-PYTEST_PLUGIN = ("hvlab/plugin.py", "hvlab/_fixtures.py", "hvlab/_verdicts.py")
+PYTEST_PLUGIN = (
+    "hvlab/plugin.py",
+    "hvlab/_fixtures.py",
+    "hvlab/_test_labs.py",
+    "hvlab/_verdicts.py",
+)
 MAY_IMPORT_EXTRAS = ("tests", "lab/bench", *PYTEST_PLUGIN)
 # Debian's Python has these, but builds for an old C library, such as conda-forge's, do not.
 BUILD_DEPENDENT_NAME = re.compile(
