@@ -261,9 +261,11 @@ def admit_two_migrations() -> contextlib.AbstractContextManager[None]:
 
 def move_offline_in_parallel() -> contextlib.AbstractContextManager[None]:
     """A drain saves a VM although an earlier move needs the memory of its target."""
+    from coordinator.groups import open_moves
     from coordinator.migration import draining, move_types
 
     stack = contextlib.ExitStack()
+    stack.enter_context(instead(open_moves, "_other_moves", lambda _: lambda cache: ()))
     for module in (draining, move_types):
         stack.enter_context(instead(module, "is_any_under_way", lambda _: lambda state: False))
     return stack

@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from coordinator.groups import capacity, placement_rules
 from coordinator.groups.migration_slots import NO_RESERVED_SLOTS
+from coordinator.groups.open_moves import OpenMoves
 from coordinator.groups.placement_rules import MOVES, Arrival, Check, Need, Obstacle, Rule
 from coordinator.groups.rules import affinity
 from coordinator.preconditions import unknown_node
@@ -50,7 +51,7 @@ class Candidates:
 
     With `soon`, brief obstacles do not count. `ignoring` leaves out the rules that the caller's
     question is not about. `group` and `memory_bytes` replace the VM's own. `kept_slots` and `disk`
-    are explained in `Need`.
+    are explained in `Need`, and `planned` in `OpenMoves`.
 
     Nodes are checked on demand, because the first choice is usually eligible.
     """
@@ -67,7 +68,9 @@ class Candidates:
         memory_bytes: int | None = None,
         kept_slots: Mapping[NodeName, int] = NO_RESERVED_SLOTS,
         disk: DiskRow | None = None,
+        planned: Mapping[VmName, NodeName] | None = None,
     ) -> None:
+        self._moves = OpenMoves(state, vm.name, planned or {})
         will_run = arrival is Arrival.START or not vm.is_off
         self.need = Need(
             state=state,
@@ -75,7 +78,7 @@ class Candidates:
             group=group or state.cache.group(vm.name),
             arrival=arrival,
             memory_bytes=_size(state, vm, arrival) if memory_bytes is None else memory_bytes,
-            reserved_bytes=capacity.reserved_bytes(state),
+            reserved_bytes=self._moves.reserved_bytes,
             barred_nodes=affinity.barred_nodes(state.cache, vm.name) if will_run else {},
             kept_slots=kept_slots,
             disk=disk,
@@ -148,10 +151,20 @@ class Candidates:
     def penalty(self, node: NodeName) -> int:
         """Return 2 for each soft rule that `node` breaks, and 1 if followers would not fit."""
         broken = len(self._preferences.broken_on(node))
-        broken += _shares_a_class(self.need.state, node, self.need.group)
+        broken += self._shares_a_class(node)
         following_bytes = self._preferences.following_bytes(node)
         lacks_room = following_bytes > 0 and self.need.lacking_bytes(node) + following_bytes > 0
         return 2 * broken + lacks_room
+
+    def _shares_a_class(self, node: NodeName) -> bool:
+        """Return whether `node` has or is getting another group of an anti-affinity class."""
+        group = self.need.group
+        owned = self.need.state.cache.ownership.owned_by(node).classes
+        return any(
+            owned.get(key, frozenset()) - {group.name}
+            or (node, key) in self._moves.arriving_classes
+            for key in map(name_key, group.names("AntiAffinityClassNames"))
+        )
 
     def is_among_best(self, node: NodeName) -> bool:
         """Return whether the node is accepted, and no node, even the owner, has less penalty."""
@@ -170,7 +183,8 @@ class Candidates:
         def rank(node: NodeName) -> int:
             if node in preferred:
                 return -2
-            return len(ownership.owned_by(node).groups) - (node == owner)
+            groups = len(ownership.owned_by(node).groups) + self._moves.gained_groups[node]
+            return groups - (node == owner)
 
         return next(self.among(filter(allows, sorted(self.nodes(), key=rank))), None)
 
@@ -290,10 +304,3 @@ def _size(state: CoreState, vm: VmRow, arrival: Arrival) -> int:
     if arrival in (Arrival.NEW, Arrival.AT_REST):
         return capacity.needed_bytes(state, vm)
     return vm.spec.memory_bytes if arrival is Arrival.COLD else vm.counted_bytes
-
-
-def _shares_a_class(state: CoreState, node: NodeName, group: GroupRow) -> bool:
-    """Return whether `node` has another group in one of the group's anti-affinity classes."""
-    known = state.cache.ownership.owned_by(node).classes
-    classes = group.names("AntiAffinityClassNames")
-    return any(known.get(name_key(name), frozenset()) - {group.name} for name in classes)

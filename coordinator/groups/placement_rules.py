@@ -132,6 +132,9 @@ class Rule:
     suggests_nodes: bool = False
     """Whether the refusal for a named node goes on to list the nodes that would be accepted."""
 
+    is_checked_at_commit: bool = False
+    """Whether a live migration fails if a setting has changed under it, and now breaks the rule."""
+
 
 # ---- The rules
 
@@ -438,18 +441,23 @@ RULES: tuple[Rule, ...] = (
     Rule(has_protected_links, skips=_ALL_BUT_LIVE, is_setting=True),
     Rule(shares_a_migration_network, skips=_ALL_BUT_LIVE),
     Rule(has_a_migration_slot, skips=_ALL_BUT_LIVE),
-    Rule(is_a_possible_owner, skips=frozenset()),
+    Rule(is_a_possible_owner, skips=frozenset(), is_checked_at_commit=True),
     # A new VM has had no migration, and a live migration begins only after the last has closed.
     Rule(has_cleaned_up, skips={Arrival.NEW, Arrival.LIVE, Arrival.STRANDED}),
-    Rule(keeps_anti_affinity, is_setting=True),
+    Rule(keeps_anti_affinity, is_setting=True, is_checked_at_commit=True),
     Rule(runs_its_version),
     Rule(runs_its_guest),
     Rule(has_a_recent_agent),
-    Rule(connects_its_adapters, suggests_nodes=True),
+    Rule(connects_its_adapters, suggests_nodes=True, is_checked_at_commit=True),
     Rule(opens_its_isos),
     # An import may bring a saved state that the node cannot resume. It can be discarded later.
     Rule(has_its_processor_features, skips={Arrival.NEW, Arrival.STRANDED}, suggests_nodes=True),
-    Rule(has_enough_processors, skips={Arrival.AT_REST, Arrival.STRANDED}, suggests_nodes=True),
+    Rule(
+        has_enough_processors,
+        skips={Arrival.AT_REST, Arrival.STRANDED},
+        suggests_nodes=True,
+        is_checked_at_commit=True,
+    ),
     # A creation checks its volumes when it chooses them. A running VM has its files open already.
     Rule(has_usable_volumes, skips={Arrival.NEW, Arrival.LIVE, Arrival.STRANDED}),
     Rule(reaches_its_files),

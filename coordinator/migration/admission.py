@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from coordinator.groups import holding
 from coordinator.groups.migration_slots import NO_RESERVED_SLOTS, check_enabled, check_slot
 from coordinator.groups.placement import Candidates
-from coordinator.groups.placement_rules import Arrival
+from coordinator.groups.placement_rules import RULES, Arrival, connects_its_adapters
 from coordinator.preconditions import unknown_node, unknown_vm
 from coordinator.requests import Declined
 from coordinator.storage.vm import requirements
@@ -79,3 +79,23 @@ def migration_target(
         return refusal
     chosen = Candidates(state, row, Arrival.LIVE, kept_slots=kept).choose(target)
     return chosen if isinstance(chosen, Declined) else (row, chosen)
+
+
+def check_soft_rules(state: CoreState, vm: VmRow, target: NodeName) -> Declined | None:
+    if Candidates(state, vm, Arrival.LIVE, soon=True).is_among_best(target):
+        return None
+    message = f"Another node suits the affinity of VM {vm.name} better than {target}: choose that."
+    return Declined(ErrorCode.AFFINITY_CONFLICT, message)
+
+
+def check_at_commit(state: CoreState, vm: VmRow, target: NodeName) -> Declined | None:
+    """Check the rules whose settings may have changed since the migration was admitted."""
+    ignoring = {rule.check for rule in RULES if not rule.is_checked_at_commit}
+    if state.agents.by_node(target) is None:  # its switches are unknown until it reconnects
+        ignoring.add(connects_its_adapters)
+    candidates = Candidates(state, vm, Arrival.LIVE, ignoring=ignoring)
+    rejection = next(candidates.rejections(target), None)
+    if rejection is None:
+        return None
+    message = f"a setting changed during the migration: node {target} {rejection.obstacle.reason}"
+    return Declined(rejection.obstacle.refusal.code, message)

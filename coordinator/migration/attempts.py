@@ -89,6 +89,8 @@ class MigrateVmPlan(Operation[MigrateVm]):
     request: RequestId | None  # type: ignore[assignment]
     because: str = ""
     is_failback: bool = False
+    keeps_soft_rules: bool = False
+    """The cluster chose the target, but a plan before this one may have sent another VM there."""
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
         if core_state.cache.cluster is None:
@@ -160,6 +162,8 @@ class MigrateVmPlan(Operation[MigrateVm]):
         checked = admission.migration_target(state, self.body.vm, self.body.target, reserved)
         if isinstance(checked, Declined) and checked.code == ErrorCode.VOLUME_MOVING:
             return self._check_not_queued(state) or checked
+        if self.keeps_soft_rules and not isinstance(checked, Declined):
+            return admission.check_soft_rules(state, *checked) or checked
         return checked
 
     def _check_not_queued(self, state: CoreState) -> Declined | None:
@@ -305,6 +309,8 @@ class Commit(InternalPlan):
         if not group_disks.are_on_target(core_state, vm, row):
             message = f"node {target} does not own the disk of {vm.name}"
             return Declined(ErrorCode.DISK_ELSEWHERE, message)
+        if refusal := admission.check_at_commit(core_state, vm, target):
+            return refusal
         files = WriteSet()
         if (move := moves.move_with(vm, row.id)) is not None:
             if not move.is_open:

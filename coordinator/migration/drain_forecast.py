@@ -45,7 +45,7 @@ class DrainForecast:
         if (chosen := move_type(state, vm)) is not None:
             self._not_live[vm.name] = chosen.value
             return None
-        candidates = Candidates(state, vm, Arrival.LIVE, soon=True)
+        candidates = Candidates(state, vm, Arrival.LIVE, soon=True, planned=self._targets)
         target = check_enabled(state, self.node) or candidates.choose(None)
         if isinstance(target, Declined):
             self.mark_unmovable(vm.name, target.message)

@@ -84,7 +84,7 @@ class FailBackOffline(InternalPlan):
             return None
         if preconditions.check_no_transfer(vm) or preconditions.check_no_storage_move(vm):
             return None
-        if not Candidates(core_state, vm, Arrival.AT_REST).accepts(self.node):
+        if not Candidates(core_state, vm, Arrival.AT_REST).is_among_best(self.node):
             return None
         row = replace(vm, owner=self.node)
         group = mark_placed(core_state, core_state.cache.group(vm.name))
@@ -125,4 +125,4 @@ class Failback(Component):
         self._retry_at[vm.name] = state.now + RETRY_DELAY_S
         because = f"its preferred owner {node} came back"
         body = MigrateVm(vm.name, node, state.config.policy, Verify.OFF)
-        writer.put(MigrateVmPlan(None, body, because, is_failback=True))
+        writer.put(MigrateVmPlan(None, body, because, is_failback=True, keeps_soft_rules=True))

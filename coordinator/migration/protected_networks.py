@@ -73,8 +73,9 @@ class ProtectedNetworks(Component):
             )
         if vm.epoch != outage.epoch:  # a migration has failed, or the VM was restarted
             outage.act_at, outage.epoch = _next_check(state, vm), vm.epoch
-        elif (target := _target(state, vm)) is not None:
-            request = MigrateVm(vm.name, target, state.config.policy, Verify.OFF)
+        elif _target(state, vm) is not None:
+            # The plan chooses again, when it can see where the VMs before this one are going.
+            request = MigrateVm(vm.name, None, state.config.policy, Verify.OFF)
             writer.put(MigrateVmPlan(None, request, because=because))
 
 

@@ -161,12 +161,17 @@ def _labels(group: GroupRow) -> list[str]:
     return [name_key(row.label) for row in (group.configuration, group.machine) if row.label]
 
 
+def _move_target(group: GroupRow) -> tuple[NodeName, ...]:
+    return () if group.move_to is None else (group.move_to,)
+
+
 class GroupIndexes(TableIndexes[GroupRow]):
     def __init__(self) -> None:
         self.by_label = Index(_labels)
         """By the names that operators gave their resources."""
 
         self.by_rule: Index[str, GroupRow] = Index(attrgetter("rules"))
+        self.by_move_target = Index(_move_target)
 
 
 class VmIndexes(TableIndexes[VmRow]):

@@ -118,7 +118,13 @@ def test_failback_migrates_running_vm_and_retries_after_delay() -> None:
         return [plan for plan, _ in context.writer.clear()]
 
     because = "its preferred owner a came back"
-    back = MigrateVmPlan(None, MigrateVm(SQL, A, "2008r2", Verify.OFF), because, is_failback=True)
+    back = MigrateVmPlan(
+        None,
+        MigrateVm(SQL, A, "2008r2", Verify.OFF),
+        because,
+        is_failback=True,
+        keeps_soft_rules=True,
+    )
     assert plans() == [back]
     assert plans() == []
     harness.state.now += RETRY_DELAY_S
