@@ -13,7 +13,7 @@ from collections.abc import AsyncIterator, Mapping
 
 from cli.errors import CliError, Inconclusive, UsageError
 from cli.io.client import Client
-from lab.errors import LabError
+from lab.errors import LabError, UnknownNode
 from lab.faults.active import ActiveFaults
 from lab.faults.api_clients import Cancel
 from lab.faults.breakpoints import CALL, Hit, Reply
@@ -139,7 +139,10 @@ class ArmedFault:
         if not self._row.role and any(program.name == target for program in lab.programs):
             return (target,)  # also a lone coordinator, which does not lead while it is paused
         if isinstance(self._sample, LinkFault) and not is_role(target):
-            vms = await fetch_vm_addresses(lab, [target])
+            try:
+                vms = await fetch_vm_addresses(lab, [target])
+            except UnknownNode as error:  # these commands exit with 1 for a wrong target
+                raise LabError(str(error)) from error
             if vms:
                 return (resolve(target, vms),)
         victims = await resolve_targets(lab, target, api, self._random)
