@@ -1,13 +1,16 @@
 """Which labs a test has, and how a lab of the user's own fixture passes from test to test."""
 
+import asyncio
 import contextlib
 import tempfile
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from pathlib import Path
 
 import pytest
 
+from hvlab._baseline import return_to_baseline
 from hvlab.errors import LabError, Refused, Unreachable, is_expected
 from hvlab.lab import _OPEN_LABS, Lab
 
@@ -93,7 +96,21 @@ def before_test(item: pytest.Item) -> None:
         lab._faults.forget(ids)
         with contextlib.suppress(Refused, Unreachable):  # the last test has stopped the lab
             lab._heal_ids(ids)
+        _reset(lab)
         lab._begin_check()
+
+
+def _reset(lab: Lab) -> None:
+    if lab._baseline is None:
+        return
+    lab._conclude_check(needs_evidence=False)  # the reset is no disruption of the next test
+    with ThreadPoolExecutor(1) as thread:  # this thread's event loop belongs to the tests
+        error = thread.submit(asyncio.run, return_to_baseline(lab.run, lab._baseline)).exception()
+    if isinstance(error, LabError):
+        raise pytest.fail.Exception(f"{lab.name} was not reset: {error}", pytrace=False)
+    if error is not None:
+        raise error
+    lab._injected.clear()
 
 
 def after_test(item: pytest.Item) -> None:

@@ -17,6 +17,7 @@ from types import TracebackType
 from typing import Any, Self, Unpack, get_args
 from urllib.parse import quote
 
+from hvlab._baseline import Baseline, take_baseline
 from hvlab._disruptions import read_account
 from hvlab._new_vm import RESOURCE_PREFIXES, NewVm, translate
 from hvlab._notes import add_note, warn
@@ -163,6 +164,7 @@ class Lab:
         self._checker: Command | None = None
         self._is_checking = False
         self._has_judged_a_test = False
+        self._baseline: Baseline | None = None
         self._client_results: list[Mapping[str, Any]] = []
         self._forwards = PortForwards()
         self._faults = HeldFaults()
@@ -700,6 +702,24 @@ class Lab:
         """
         await self.run("fault", "heal", "--all")
         self._injected.clear()
+
+    async def reset_between_tests(self) -> None:
+        """Have pytest start each later test of this lab from the present state of its VMs.
+
+        Call it in a fixture, once the VMs are set up. Before each further test, all faults are
+        healed and all nodes are Up. Each VM is back on its node, with the memory and the disks that
+        it has now. VMs that were created since are deleted, with their disks.
+
+        ```python
+        await lab.reset_between_tests()
+        ```
+        """
+        if self._is_connected or self._is_of_plugin:
+            raise Refused(
+                "only a lab that your own fixture starts can be reset: write one with "
+                'scope="module" around Lab(...)'
+            )
+        self._baseline = await take_baseline(self.run)
 
     async def _heal_listed(self, fault_id: int) -> None:
         await self.run("fault", "heal", id=fault_id)

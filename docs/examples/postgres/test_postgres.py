@@ -4,12 +4,24 @@ import asyncio
 from pathlib import Path
 
 import psycopg
-import pytest
+import pytest_asyncio
+
+from hvlab import Lab
 
 HERE = Path(__file__).parent
 IMAGE = HERE / "postgres.tar"
 
-pytestmark = pytest.mark.hvlab(topology=HERE / "cluster.yaml")
+
+@pytest_asyncio.fixture(scope="module", loop_scope="module")
+async def lab():
+    """Boot once. Each test starts with PostgreSQL running, and an empty table."""
+    async with Lab(topology=HERE / "cluster.yaml") as lab:
+        await lab.create_vm("db", container_image=IMAGE)
+        async with await connect(lab) as db:
+            await db.execute("CREATE TABLE orders (number integer)")
+        await lab.ssh("db", "sync")
+        await lab.reset_between_tests()
+        yield lab
 
 
 async def connect(lab):
@@ -40,11 +52,8 @@ async def rows_after_failover(lab):
 
 
 async def test_every_acknowledged_row_survives(lab):
-    await lab.create_vm("db", container_image=IMAGE)
     acknowledged = set()
     async with await connect(lab) as db:
-        await db.execute("CREATE TABLE orders (number integer)")
-
         migration = asyncio.create_task(lab.migrate("db"))
         while not migration.done():
             await insert(db, acknowledged)
@@ -56,11 +65,10 @@ async def test_every_acknowledged_row_survives(lab):
 
 
 async def test_rows_are_lost_without_fsync(lab):
-    await lab.create_vm("db", container_image=IMAGE, command="postgres -c fsync=off")
     acknowledged = set()
     async with await connect(lab) as db:
-        await db.execute("CREATE TABLE orders (number integer)")
-        await lab.ssh("db", "sync")  # or the table itself would be lost
+        await db.execute("ALTER SYSTEM SET fsync = off")
+        await db.execute("SELECT pg_reload_conf()")
         for _ in range(100):
             await insert(db, acknowledged)
 
