@@ -56,6 +56,7 @@ class PortWait:
         self._run_command = run_command
         self._read_last_lines = read_last_lines
         self._earlier: Sequence[Row] | None = None
+        self._boot: tuple[int, str] | None = None
         self._checked_epoch: int | None = None
         self._command: asyncio.Task[bool] | None = None
         self._command_failure = "it has not ended"
@@ -123,9 +124,12 @@ class PortWait:
             raise Failed(f"VM {self._name} has failed: {vm['reason']}", "vm-failed")
         if vm["state"] == "Offline" and vm["wish"] == "off" and not vm["saved"]:
             await self._check_power_off()
+        if self._boot == (boot := (vm["epoch"], vm["state"])):
+            return  # the end of a boot changes one of the two
         if self._earlier is None:
             self._earlier = await self._events(limit=1)
         later = await self._events(after=self._earlier[-1]["index"] if self._earlier else 0)
+        self._boot = boot
         if failure := find_exit(self._earlier, later):
             raise Failed(f"{self._ended}: {failure[failure.index(EXITED) :]}", "vm-failed")
 

@@ -23,6 +23,7 @@ from hvlab._new_vm import RESOURCE_PREFIXES, NewVm, translate
 from hvlab._notes import add_note, warn
 from hvlab._plugin_names import OVERDUE, UNCHECKED
 from hvlab._port_wait import PortWait
+from hvlab._progress import announce_if_slow
 from hvlab._unawaited import UnawaitedCalls
 from hvlab.calls import Call
 from hvlab.clients import Clients
@@ -768,11 +769,13 @@ class Lab:
         if image := new.fields.get("container_image"):
             guest = guest or "linux"
             site = await in_thread(self._find_site)
-            new.fields["container_image"] = await in_thread(lambda: convert_image(image, site))
+            with announce_if_slow(f"converting {image} to a disk, once for this image"):
+                new.fields["container_image"] = await in_thread(lambda: convert_image(image, site))
         if guest != "linux":
             memory, workload = memory or "16MiB", workload or "uniform:rate=1MB/s"
         elif not more.get("kernel") and more.get("boot") != "disk":
-            await self._pool.ask("image", "build")
+            with announce_if_slow("preparing the Linux guest's image, which is built once"):
+                await self._pool.ask("image", "build")
         body: dict[str, Any] = {
             "name": name,
             "memory": memory or "256MiB",

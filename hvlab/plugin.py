@@ -4,6 +4,7 @@ The fixtures are synchronous, so they work in both modes of pytest-asyncio. Ever
 loads this module, so it imports the rest of hvlab only for a test that may have a lab.
 """
 
+import contextlib
 import sys
 from collections.abc import Generator, Iterator
 from typing import TYPE_CHECKING
@@ -11,6 +12,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from hvlab._plugin_names import GAP, HIDDEN, MARKER, OVERDUE, UNCHECKED, WARNING
+from hvlab._progress import printers
 from hvlab.errors import is_expected
 
 if TYPE_CHECKING:
@@ -31,6 +33,14 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", MARKER)
+
+    def print_progress(text: str) -> None:
+        capture = config.pluginmanager.get_plugin("capturemanager")
+        with capture.global_and_fixture_disabled() if capture else contextlib.nullcontext():
+            print(f"\n{text}", file=sys.stderr, flush=True)
+
+    printers.append(print_progress)
+    config.add_cleanup(lambda: printers.remove(print_progress))
 
 
 def _may_have_labs() -> bool:

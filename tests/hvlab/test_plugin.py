@@ -113,7 +113,7 @@ def test_first(): ...
 
 def test_hvlab_is_not_loaded():
     loaded = {name for name in sys.modules if name.startswith("hvlab.")}
-    assert loaded == {"hvlab.plugin", "hvlab._plugin_names", "hvlab.errors"}
+    assert loaded == {"hvlab.plugin", "hvlab._plugin_names", "hvlab._progress", "hvlab.errors"}
 
 def test_names_are_there_once_they_are_used():
     import hvlab
@@ -137,3 +137,32 @@ def test_unrelated_run_loads_only_the_hooks(tmp_path: Path) -> None:
     )
 
     assert "3 passed" in run.stdout, run.stdout
+
+
+SLOW = """
+import asyncio
+from hvlab._progress import announce_if_slow
+
+async def test_waits():
+    with announce_if_slow("quick", after_s=0):
+        pass
+    with announce_if_slow("slow", after_s=0):
+        for _ in range(2):
+            await asyncio.sleep(0)
+"""
+
+
+@pytest.mark.slow
+def test_slow_work_is_announced_although_output_is_captured(tmp_path):
+    (tmp_path / "test_slow.py").write_text(SLOW)
+
+    run = subprocess.run(
+        [sys.executable, "-m", "pytest", "--asyncio-mode=auto"],
+        cwd=tmp_path,
+        capture_output=True,
+        text=True,
+        check=True,
+    )
+
+    assert "hvlab: slow" in run.stderr
+    assert "hvlab: quick" not in run.stderr

@@ -40,7 +40,8 @@ def qemu_arguments(
     append = " ".join([*_KERNEL_ARGUMENTS, *kernel_arguments, spec.guest.append]).strip()
     return [
         *("-nodefaults", "-no-user-config", "-display", "none", "-S"),
-        *("-accel", "tcg,tb-size=64"),
+        # A full translation cache is flushed whole. Only the part that is used takes memory.
+        *("-accel", "tcg,tb-size=256"),
         *("-machine", f"type={_escape(spec.guest.machine)},{machine}"),
         *("-cpu", cpu_model(spec.processor or DEFAULT_PROCESSOR)),
         *("-smp", str(spec.booted_processors)),
