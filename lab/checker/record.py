@@ -417,6 +417,8 @@ class End(Line):
     writes_missing: bool | None = None
     """A part of the SAN's write log was deleted before the recorder read it."""
 
+    lab_stopped: bool | None = None
+
 
 LINES: tuple[type[Line], ...] = (
     *(Lab, Guest, Owner, Leader, View, Program, Witness, Wires),

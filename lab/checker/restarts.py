@@ -18,7 +18,7 @@ from lab.checker.finding import counterexample
 from lab.checker.logged_restarts import ONLINE, STARTING, check_saved_guests_resume
 from lab.checker.outside import find_faults, overload_during
 from lab.checker.reach import STORAGE_CAUSES, excusing_windows
-from lab.checker.record import Attempt, Event, Guest, Outside, Record, Request, Settings, View
+from lab.checker.record import Attempt, End, Event, Guest, Outside, Record, Request, Settings, View
 from lab.checker.requests import VmRequests, accepted_requests
 from lab.faults.impact import SLOWS, Spare
 
@@ -37,6 +37,9 @@ MEMBERSHIP_EVENTS = (1135, 1177)
 MEMBERSHIP_REQUESTS = ("setNetwork", "setQuorum", "weighNode", "stopNode", "evictNode")
 STOP_SETTINGS = frozenset(("offlineaction", "defaultmovetype"))
 LONG_DISK_WAIT_S = 10.0
+SHUTDOWN_S = 60.0
+AGENT_EXIT_S = 10.0
+"""An agent that is told to exit ends its guests first."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,6 +122,7 @@ class RestartJudge:
         self._record = record
         self._requests = accepted_requests(record)
         injected, unknown = find_faults(record)
+        unknown = [replace(each, began_s=each.began_s - AGENT_EXIT_S) for each in unknown]
         views = record.lines_of(View)
         self._causes = find_causes(injected, views)
         self._possible_causes = find_causes([*injected, *unknown], views)
@@ -173,6 +177,8 @@ class RestartJudge:
         last = loss.old[-1]
         if self._is_reached(loss, self._possible_causes):
             yield "a program or a link failed, and no fault of the lab had done that"
+        if any(end.lab_stopped and end.at < last.at + AFTERMATH_S for end in record.lines_of(End)):
+            yield "the lab was stopped"
         if last.ended_by == "guest":
             yield "its workload ended with an error"
         if (last.does == "gone" and not last.ended_by) or loss.restart.cause == "frozen":
@@ -181,8 +187,9 @@ class RestartJudge:
             yield "the recorder missed one of its processes"
         if loss.restart.at_s <= record.lab.at:
             yield "it had stopped before the record began"
+        with_shutdown = (loss.run_up[0] - SHUTDOWN_S, loss.run_up[1])
         for event in record.events(*UNVERIFIABLE_EVENTS):
-            if event.vm in (last.vm, None) and _is_within(event, loss.run_up):
+            if event.vm in (last.vm, None) and _is_within(event, with_shutdown):
                 yield f"the cluster says that {UNVERIFIABLE_EVENTS[event.id]}"
 
     def _unknown_intentions(

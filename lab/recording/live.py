@@ -88,7 +88,10 @@ class LiveRecorder:
             for line in read_san_log(self.lab, self._began_s, STEADY_OFFSET_S):
                 self._write(line)
             is_missing = not all(path.exists() for path in current_file)
-        self._write(End(at=steady_time(), writes_missing=is_missing or None))
+        lab_stopped = not self.lab.is_running() or None
+        self._write(
+            End(at=steady_time(), writes_missing=is_missing or None, lab_stopped=lab_stopped)
+        )
 
     async def catch_up(self) -> End:
         """Bring the record up to the present, and return the line that would end it now."""

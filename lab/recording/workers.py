@@ -190,7 +190,7 @@ class WorkerRecorder:
 
 def _ended_by(control: ControlBlock) -> Literal["guest", "agent"] | None:
     if control.reply.state is WorkerState.ENDED:
-        return "guest"
+        return "agent" if control.power_button_presses else "guest"
     return "agent" if control.is_dismissed else None
 
 

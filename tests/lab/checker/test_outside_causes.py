@@ -67,6 +67,8 @@ RESTARTS = {
     "Linux powers off": (restart(ended_by="guest", reports_ready=False), KEPT),
     "process killed": (restart(ended_by=None), UNCHECKED),
     "agent killed": (restart(Program(at=50, name="node1", does="gone", term=1)), UNCHECKED),
+    "agent exits": (restart(Program(at=54, name="node1", does="gone", term=1)), UNCHECKED),
+    "lab stopped": ([*OBSERVED, *guest("node1", 1, 50), End(at=51, lab_stopped=True)], UNCHECKED),
     "overload alone": (restart(BUSY), BROKEN),
     "lease": (restart(holds=("lease",)), BROKEN),
     "lease under overload": (restart(BUSY, holds=("lease",)), UNCHECKED),
