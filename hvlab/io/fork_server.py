@@ -313,5 +313,5 @@ def _inherited_state(environment: Mapping[str, str]) -> list[object]:
         [resource.getrlimit(limit) for limit in LIMITS],
         resource.getrlimit(resource.RLIMIT_NOFILE)[1],
         os.getpriority(os.PRIO_PROCESS, 0),
-        os.sched_getscheduler(0),
+        os.sched_getscheduler(0) & ~os.SCHED_RESET_ON_FORK,  # a child never inherits that flag
     ]

@@ -6,6 +6,7 @@ import os
 import signal
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import psutil
@@ -14,7 +15,7 @@ import pytest
 from hvlab import Lab
 from hvlab._paths import FORK_SERVER_VARIABLE, child_environment
 from hvlab.io.command import BATCH
-from hvlab.io.fork_server import REQUEST_BYTES_MAX, UNKNOWN_EXIT_CODE, use_fork_server
+from hvlab.io.fork_server import REQUEST_BYTES_MAX, UNKNOWN_EXIT_CODE, try_fork, use_fork_server
 from hvlab.io.processes import PipedChild, kill_group
 from lab.cluster import ANY_PORT, make_topology
 from lab.deploy.supervisor import kill_node, restart_node, start_lab, stop_lab
@@ -268,3 +269,16 @@ async def test_killed_rehearsal_leaves_no_process(tmp_path):
     argv = [sys.executable, "-m", "lab", "rehearse", script, "--topology", topology]
 
     await assert_kill_leaves_no_process(argv, tmp_path)
+
+
+def test_thread_that_once_had_real_time_priority_is_still_served():
+    def fork_after_a_boost():
+        os.sched_setscheduler(0, os.SCHED_OTHER | os.SCHED_RESET_ON_FORK, os.sched_param(0))
+        with Path(os.devnull).open("r+") as null:
+            return try_fork(BATCH, child_environment(), dict.fromkeys(range(3), null.fileno()))
+
+    with ThreadPoolExecutor(1) as thread:
+        forked = thread.submit(fork_after_a_boost).result()
+
+    assert forked is not None
+    assert forked.wait() == 0
