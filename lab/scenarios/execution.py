@@ -3,37 +3,34 @@
 import itertools
 import secrets
 import time
-from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
-from cli.errors import CliError, Inconclusive, UsageError
-from lab.cluster import running_cluster
-from lab.containers.remote import run_on_fabric
+from cli.errors import Inconclusive, UsageError
 from lab.deploy.fabrics import FABRICS
-from lab.deploy.form_cluster import keep_logs
 from lab.errors import LabError, UnknownFabric
-from lab.faults.condition import apply_faults
 from lab.home import Home
 from lab.incidents import library
 from lab.net.fabric.layout import COMPOSE, Fabric
 from lab.scenarios.expectations import ExpectationResult, check_expectation
 from lab.scenarios.history import History
-from lab.scenarios.lab_state import LabState
+from lab.scenarios.judged.following import Checkpoint, FollowingPlan
+from lab.scenarios.judged.live_runs import LiveEnvironment, run_plan
+from lab.scenarios.judged.result import ACTIVITY, ChaosResult
 from lab.scenarios.live.lab import check_container_support, check_live_support, topology_for
-from lab.scenarios.live.runner import Checkpoint, LiveScenarioRunner
 from lab.scenarios.live.speed import faster_expectation
 from lab.scenarios.live.triggers import TriggerMissed
 from lab.scenarios.metrics import FINAL_STATE, find_open_outages, guest_evidence, summarize
-from lab.scenarios.results import ScenarioResult
-from lab.scenarios.script import Line, Script, ScriptError, parse
+from lab.scenarios.results import ScenarioResult, SimulatedRun
+from lab.scenarios.script import Script, ScriptError, parse
 from lab.scenarios.script_checks import find_error
+from lab.scenarios.simulated.preparation import prepare
 from lab.scenarios.simulated.runner import HEALTHY, SETTLED, SimScenarioRunner
 from lab.simulation.cluster import ClusterHook, no_hook
 from lab.simulation.invariants.votes import Violation
 from lab.simulation.topology.model import name_list
-from lab.topology.topology import Topology
 from protocol.io.text_file import read_text_file
 
 SCRIPT_BYTES_MAX = 4 * 2**20
@@ -49,29 +46,9 @@ Progress = Callable[[str], None]
 
 
 class Diverged(LabError):
-    """The live lab did not reach the state that the simulated one did."""
+    """The live lab did not reach the simulated state, or failed a check on the way."""
 
     code = "otherwise"
-
-
-INCONCLUSIVE_ERRORS = (TriggerMissed, Inconclusive)
-
-
-@dataclass(frozen=True, slots=True)
-class SimulatedRun:
-    """A script and its simulated run, which is the reference for a live run."""
-
-    path: Path
-    result: ScenarioResult
-    states: Mapping[int, LabState]
-    executed: tuple[Line, ...]
-    """The lines in the order in which they ran."""
-
-    seed: int
-
-    @property
-    def script(self) -> Script:
-        return self.result.script
 
 
 def script_file(path: Path) -> Path:
@@ -105,12 +82,15 @@ def load_script(path: Path) -> Script:
     return script
 
 
-def refuse_live_lines(script: Script, path: Path) -> None:
-    if script.first_live_line is not None:
-        raise UsageError(
-            f"{script_file(path)}, line {script.first_live_line}: this line needs a lab of "
-            "processes: use --fabric loopback, netns or compose"
-        )
+def require_simulation_support(script: Script, path: Path) -> Script:
+    """Return the script as the simulation runs it, or raise a usage error with file and line."""
+    try:
+        return prepare(script)
+    except ScriptError as error:
+        remedy = "change the line, or use --fabric loopback, netns or compose"
+        if other := check_live_support(script):
+            remedy = f"a live lab cannot run line {other.line} ({other}), so change one of the two"
+        raise UsageError(f"{script_file(path)}, line {error.line}: {error}; {remedy}") from error
 
 
 def run_simulated(
@@ -120,8 +100,7 @@ def run_simulated(
 
     Raises a usage error if the script is invalid.
     """
-    script = load_script(path)
-    refuse_live_lines(script, path)
+    script = require_simulation_support(load_script(path), path)
     runner = SimScenarioRunner(script, seed)
     watched(runner.cluster)
     result = play(runner, str(path))
@@ -148,9 +127,35 @@ def play(runner: SimScenarioRunner, name: str) -> ScenarioResult:
             ExpectationResult.not_checked(text, reason)
             for text, reason in runner.ineffective_commands()
         ]
-        results = (final_state, *ineffective, *check_expectations(script, history))
+        results = (final_state, *ineffective, *_check_simulated_expectations(script, history))
     seconds = time.monotonic() - began_s
     return ScenarioResult(name, script, SIMULATED, results, history, log, seconds)
+
+
+def _check_simulated_expectations(script: Script, history: History) -> Iterator[ExpectationResult]:
+    restarted = {each.vm for each in history.booted_restarts}.intersection(script.linux_vms)
+    results = check_expectations(script, history)
+    for expectation, result in zip(script.expectations, results, strict=True):
+        omission = ""
+        if restarted and expectation.includes_boots:
+            omission = f", without the boot of {name_list(sorted(restarted))}"
+        yield replace(result, observed=result.observed + omission)
+
+
+def check_live_run(script: Script, run: ChaosResult, observed: str) -> Iterator[ExpectationResult]:
+    """Yield the results of a live run. `observed` describes one that has ended well."""
+    # Unlike chaos, a script may have nothing to exercise.
+    lacks_evidence = any(each.reason for each in run.evidence if each.subject != ACTIVITY)
+    if run.failure:
+        yield ExpectationResult.failed(IMPLICIT_EXPECTATION, run.failure)
+    elif run.inconclusive_reason or lacks_evidence or run.history is None:
+        yield ExpectationResult.not_checked(IMPLICIT_EXPECTATION, run.doubt)
+    else:
+        yield ended_well(run.history, observed)
+    for command, reason in run.ineffective:
+        yield ExpectationResult.not_checked(command, reason)
+    if run.history is not None:
+        yield from check_expectations(script, run.history, script.speed)
 
 
 def ended_well(history: History, observed: str) -> ExpectationResult:
@@ -175,6 +180,43 @@ def check_expectations(
     return tuple(check_expectation(expectation, observation) for expectation in expectations)
 
 
+def find_reference(
+    path: Path, fabric: Fabric, seed: int | None, note: Progress
+) -> SimulatedRun | None:
+    """Return the simulated run for a live lab to follow, or None if it must go by the clock."""
+    script = load_script(path)
+    if script.first_live_line is None:
+        reference = run_simulated(path, seed)
+        require_live_support(reference, fabric)
+        return reference
+    try:
+        if fabric.name == COMPOSE and (error := check_container_support(script)):
+            raise error
+        return _simulate_exactly(path, prepare(script), seed)
+    except ScriptError as reason:
+        note(f"{path} runs by the clock, because of line {reason.line}: {reason}")
+        return None
+
+
+def _simulate_exactly(path: Path, script: Script, seed: int | None) -> SimulatedRun:
+    """Raises ScriptError if a live lab that followed the simulation would run another script."""
+    for line in script.lines:
+        if line.translation is not None and not line.translation.is_exact:
+            raise ScriptError(line.number, "its effect may differ from the simulated one")
+    if error := check_live_support(script):
+        raise error
+    reference = run_simulated(path, seed)
+    if error := _find_out_of_order(reference):
+        raise error
+    # Its times may have been chosen for the shorter leases of a live lab.
+    for result in reference.result.expectations:
+        if result.is_unmet:
+            lines = (each.line for each in script.expectations if each.text == result.text)
+            reason = f"the simulation does not pass ({result.text}: {result.observed})"
+            raise ScriptError(next(lines, script.lines[-1].number), reason)
+    return reference
+
+
 def require_live_support(reference: SimulatedRun, fabric: Fabric) -> None:
     """Raise a usage error, with file and line, if the script cannot run on this live fabric."""
     if reason := check_live_support(reference.script) or _find_out_of_order(reference):
@@ -192,8 +234,9 @@ def require_live_support(reference: SimulatedRun, fabric: Fabric) -> None:
 def _find_out_of_order(reference: SimulatedRun) -> ScriptError | None:
     """Find a line that ran out of order in simulation. A live lab runs lines in file order."""
     in_order = [line for line in reference.executed if not line.repeats]
+    position = {(line.number, line.text): at for at, line in enumerate(reference.script.lines)}
     for before, after in itertools.pairwise(in_order):
-        if after.number < before.number:
+        if position[after.number, after.text] < position[before.number, before.text]:
             reason = (
                 f"it is triggered after line {before.number}: write the lines in the order in "
                 "which they run"
@@ -210,20 +253,27 @@ async def run_live(
     note: Progress = lambda _text: None,
     checkpoints: Mapping[str, Checkpoint] | None = None,
     name: str = "",
-) -> History:
+) -> ChaosResult:
     """Run a script on a live lab, which must pass through the same states as the simulated one.
 
     `note` receives progress messages and the path of the logs after a failure. Raises Diverged if
-    the states differ, and Inconclusive if every try misses a trigger.
+    the run fails, and Inconclusive if every try misses a trigger.
     """
+    env = LiveEnvironment(
+        home, fabric, register=lambda _name: None, note=note, interruptible=lambda inner: inner
+    )
     for _ in range(MAX_TRIES):
         topology = topology_for(reference.script, name or new_lab_name())
-        work = partial(_run_live_once, reference, topology, fabric, checkpoints)
+        plan = FollowingPlan(reference, checkpoints or {})
         try:
-            return await run_on_fabric(work, topology, fabric, home, note)
+            result = await env.run(partial(run_plan, plan), topology)
         except TriggerMissed as exc:
             missed = exc
             note(f"retrying: {exc}")
+            continue
+        if result.failure:
+            raise Diverged(result.failure)
+        return result
     raise Inconclusive(f"the host is too busy to run this scenario: {missed}")
 
 
@@ -255,47 +305,18 @@ async def run_and_check_live(
     history = None
     results: tuple[ExpectationResult, ...]
     try:
-        history = await run_live(reference, home, fabric, note=seen, name=name)
+        run = await run_live(reference, home, fabric, note=seen, name=name)
     except Inconclusive as exc:
         results = (ExpectationResult.not_checked(IMPLICIT_EXPECTATION, str(exc)),)
     except Diverged as exc:
         results = (ExpectationResult.failed(IMPLICIT_EXPECTATION, str(exc)),)
     else:
-        as_simulated = ended_well(history, "same as in simulation")
-        results = (as_simulated, *check_expectations(script, history, script.speed))
+        history = run.history
+        results = tuple(check_live_run(script, run, "same as in simulation"))
     text, seconds = "\n".join([*log, ""]), time.monotonic() - began_s
     return ScenarioResult(
         reference.result.name, script, fabric.name, results, history, text, seconds
     )
-
-
-async def _run_live_once(
-    reference: SimulatedRun,
-    topology: Topology,
-    fabric: Fabric,
-    checkpoints: Mapping[str, Checkpoint] | None,
-    home: Home,
-    note: Progress,
-) -> History:
-    script = reference.script
-    lab = running_cluster(
-        topology, home, fabric=fabric, spares=script.spares, has_vms=script.topology is not None
-    )
-    async with lab as cluster:
-        try:
-            await apply_faults(cluster.lab, topology)
-            runner = LiveScenarioRunner(
-                script, reference.states, reference.executed, reference.seed, cluster, note
-            )
-            if script.topology is not None and reference.result.history is not None:
-                runner.timeout_s += reference.result.history.duration_s / script.speed
-            return await runner.run(checkpoints)
-        except Exception as exc:
-            keep_logs(cluster.lab, home)
-            note(f"logs: {home.failed_logs(topology.name)}")
-            if isinstance(exc, LabError | CliError) and not isinstance(exc, INCONCLUSIVE_ERRORS):
-                raise Diverged(str(exc)) from exc
-            raise
 
 
 def find_fabric(name: str) -> Fabric | None:

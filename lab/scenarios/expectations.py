@@ -42,10 +42,10 @@ RUN_METRICS: Mapping[str, Unit] = {
 
 * blackout: the longest blackout of a completed migration;
 * failover: the longest time from the loss of a guest to its restart, or to the end;
-* gap: the longest time for which a VM did not run;
+* gap: the longest time for which a VM did not run, or was booting again;
 * client-gap: the longest time for which a VM's clients got no reply;
 * rounds: the most rounds of any migration;
-* restarts: the number of guest restarts;
+* restarts: how often a guest lost its memory, or was restored from a saved state;
 * members, running: the number of members and of running VMs at the end.
 """
 
@@ -83,6 +83,10 @@ class Expectation:
     def needs_clients(self) -> bool:
         """Whether the expectation needs clients that measure the VMs' reply gaps."""
         return self._uses_metric(CLIENT_GAP)
+
+    @property
+    def includes_boots(self) -> bool:
+        return self._uses_metric("gap") or self.needs_clients
 
     @property
     def limits_blackouts(self) -> bool:

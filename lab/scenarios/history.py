@@ -3,15 +3,16 @@
 All times are seconds since the cluster formed.
 """
 
+import math
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
 from lab.checker.disruptions import Disruption, find_disruptions, find_spans, find_unobserved
-from lab.checker.record import Record
+from lab.checker.record import Guest, Record
 from lab.scenarios.aliases import LINK_CUTS, NAMED_CUTS, spellings, standard_form
 from lab.scenarios.lab_state import LabState
-from lab.scenarios.live_commands import RECOVER
+from lab.scenarios.live_commands import RECOVER, InjectFault, parse_live_command
 from protocol.api.attempts import AttemptRecord
 from protocol.event_ids import EventId
 
@@ -52,6 +53,9 @@ class ExecutedCommand:
     fired_s: float | None = None
     """When a `fault` line took effect, which may have waited for a trigger."""
 
+    short_verb: str = ""
+    """What was executed for a translated line."""
+
 
 @dataclass(frozen=True, slots=True)
 class FaultPeriod:
@@ -61,6 +65,7 @@ class FaultPeriod:
     hosts: tuple[str, ...]
     began_s: float
     ended_s: float
+    hits_all_nodes: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,6 +93,9 @@ class History:
 
     isolation_waits: tuple[str, ...] = ()
     """Sentences about the VMs that still waited for an isolated node at the end of the run."""
+
+    booted_restarts: tuple[Disruption, ...] = ()
+    """The restarts among `disruptions`, each extended by the boot of its guest."""
 
 
 def build_history(
@@ -123,6 +131,7 @@ def build_history(
         if span.ended_s >= began_s
     )
     account = find_disruptions(record, outages, with_boots=False)
+    has_boots = any(line.reports_ready is not None for line in record.lines_of(Guest))
     return History(
         duration_s=duration_s,
         spans=tuple(spans),
@@ -131,6 +140,11 @@ def build_history(
         attempts=tuple(since(attempt) for attempt in attempts),
         end=end,
         disruptions=tuple(replace(each, at_s=each.at_s - began_s) for each in account),
+        booted_restarts=tuple(
+            replace(each, at_s=each.at_s - began_s)
+            for each in (find_disruptions(record) if has_boots else account)
+            if each.kind == "restart"
+        ),
         unobserved=find_unobserved(record),
         isolation_waits=tuple(wait["sentence"] for wait in isolation_waits),
     )
@@ -152,7 +166,7 @@ def find_false_downs(history: History) -> Iterator[Event]:
 def _had_fault(history: History, node: str, since_s: float, until_s: float) -> bool:
     """Return whether a fault was active on the node at any time from `since_s` to `until_s`."""
     return any(
-        (node in period.hosts or period.text.startswith("cut-network "))
+        (node in period.hosts or period.hits_all_nodes)
         and period.began_s <= until_s
         and period.ended_s >= since_s
         for period in find_fault_periods(history)
@@ -162,20 +176,30 @@ def _had_fault(history: History, node: str, since_s: float, until_s: float) -> b
 def find_fault_periods(history: History) -> Iterator[FaultPeriod]:
     """Yield the period of each fault, which lasts until its heal command or the end of the run."""
     for number, executed in enumerate(history.commands):
-        hosts, undo = _fault_hosts_and_undo(standard_form(executed.text.split()))
+        command = standard_form((executed.short_verb or executed.text).split())
+        hosts, undo = _fault_hosts_and_undo(command)
         if undo:
             later = (
                 following.at_s
                 for following in history.commands[number:]
-                if _standardize(following.text) in (*undo, RECOVER)
+                if _standardize(following.short_verb or following.text) in (*undo, RECOVER)
             )
             began_s = executed.at_s if executed.fired_s is None else executed.fired_s
+            healed_s = max(began_s, next(later, history.duration_s))
             yield FaultPeriod(
                 text=executed.text,
                 hosts=executed.victims or hosts,
                 began_s=began_s,
-                ended_s=max(began_s, next(later, history.duration_s)),
+                ended_s=min(healed_s, began_s + _lifetime_s(command)),
+                hits_all_nodes=command[0] == "cut-network",
             )
+
+
+def _lifetime_s(command: Sequence[str]) -> float:
+    fault = parse_live_command(" ".join(command))
+    if isinstance(fault, InjectFault) and fault.lifetime_s is not None:
+        return fault.lifetime_s
+    return math.inf
 
 
 def undo_commands(command: str) -> tuple[str, ...]:

@@ -1,4 +1,4 @@
-"""The script commands that only a live lab has: any live fault, `run`, `cmdlet` and `recover`."""
+"""Parses the script commands `fault`, `heal fault`, `run`, `cmdlet` and `recover`."""
 
 import re
 import shlex
@@ -24,7 +24,10 @@ SINGLE_WORD_COMMANDS = ("migrate", "drain", "resume")
 NOT_RUNNABLE = (("vm", "ssh"), ("vm", "console"))
 LAB_SELECTORS = ("--api", "--name")
 CMDLET = re.compile(r"\w+-(Cluster|VM)\w*( [\w-]+)*", re.ASCII)
-COUNTING_OPTIONS = ("nth", "times")
+COUNTING_OPTIONS = ("nth", "times", "line")
+FLAG_OPTIONS = ("after", "agent-only")
+SCRIPT_OPTIONS = ("for", "line", *FLAG_OPTIONS)
+"""The options that an experiment's fault does not take."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,6 +37,12 @@ class InjectFault:
     name: str
     target: str
     options: Mapping[str, str | int]
+
+    @property
+    def lifetime_s(self) -> float | None:
+        from lab.faults.options import parse_lifetime  # deferred: slow to import
+
+        return parse_lifetime(self.options)
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,9 +77,9 @@ def parse_live_command(text: str) -> LiveCommand | None:
         return None
     match shlex.split(text):
         case ["fault", name, *arguments]:
-            return parse_fault(name, arguments)
+            return parse_fault(name, arguments, in_script=True)
         case ["heal", "fault", name, *arguments]:
-            return HealFault(parse_fault(name, arguments))
+            return HealFault(parse_fault(name, arguments, in_script=True))
         case ["run", *words]:
             return _parse_run(words)
         case ["cmdlet", *words] if CMDLET.fullmatch(" ".join(words)):
@@ -82,23 +91,29 @@ def parse_live_command(text: str) -> LiveCommand | None:
     raise ValueError("expected 'fault NAME TARGET' or 'recover'")
 
 
-def parse_fault(name: str, arguments: Sequence[str]) -> InjectFault:
+def parse_fault(name: str, arguments: Sequence[str], *, in_script: bool = False) -> InjectFault:
     from lab.faults.live import LIVE_FAULTS  # deferred: slow to import
-    from lab.faults.options import FIELDS, parse_options, parse_trigger
+    from lab.faults.options import FIELDS, parse_lifetime, parse_options, parse_trigger
 
     known = find(name)
     if known is None or known.name not in LIVE_FAULTS:
         raise ValueError(f"unknown live fault {name!r}: {did_you_mean(name, LIVE_FAULTS)}")
-    # The fault pause-agent takes the place of the option agent-only.
-    keys = [key for key in (*FIELDS, "at", *COUNTING_OPTIONS) if key != "agent-only"]
+    keys = [key for key in (*FIELDS, "at", *COUNTING_OPTIONS) if key not in SCRIPT_OPTIONS]
+    keys += SCRIPT_OPTIONS if in_script else ()
     options: dict[str, str | int] = {}
     for key, value in (word.split("=", 1) for word in arguments if "=" in word):
         if key not in keys:
             raise ValueError(f"unknown option {key!r}: {did_you_mean(key, keys)}")
         if key in COUNTING_OPTIONS and not (value.isdecimal() and int(value)):
             raise ValueError(f"invalid {key} {value!r}: expected a number from 1")
-        options[key] = int(value) if key in COUNTING_OPTIONS else value
+        if key not in FLAG_OPTIONS:
+            options[key] = int(value) if key in COUNTING_OPTIONS else value
+        elif value == "true":
+            options[key] = True
+        elif value != "false":
+            raise ValueError(f"invalid {key} {value!r}: expected true or false")
     try:
+        parse_lifetime(options)
         parse_options(options)
         parse_trigger(options)
     except UsageError as error:

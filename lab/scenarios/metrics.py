@@ -16,6 +16,7 @@ TOTALS = ("restarts", "false-downs")
 
 START_EVENTS = (EventId.GROUP_COMING_ONLINE, EventId.GROUP_NOT_PLACED)
 SAVE_CAUSES = ("save", "suspend")
+PLANNED_CAUSES = ("stop", *SAVE_CAUSES)
 FINAL_STATE = Evidence(subject="the cluster", examined=1, unit="final states")
 
 
@@ -84,8 +85,7 @@ def find_open_outages(history: History) -> dict[str, Disruption]:
         for stop in find_stops(history)
         if not stop.has_ended
         # The cluster also stops a VM in order to move it, and may then find no node for it.
-        if stop.cause not in ("stop", *SAVE_CAUSES)
-        or start_try_s.get(stop.vm, -math.inf) >= stop.at_s
+        if stop.cause not in PLANNED_CAUSES or start_try_s.get(stop.vm, -math.inf) >= stop.at_s
     }
 
 
@@ -127,9 +127,10 @@ def _vm_samples(history: History) -> Iterator[tuple[str, Sample]]:
             for stop in stops[vm]
             if stop.has_ended and (stop.kind == "restart" or stop in restores)
         ]
+        is_lost = vm in open_outages and open_outages[vm].kind == "restart"
         # A VM that never ran has not restarted either.
         if seen.examined or vm in history.unobserved:
-            yield "restarts", Sample(seen, len(restarts))
+            yield "restarts", Sample(seen, len(restarts) + is_lost)
         timed = seen
         failovers = restarts
         if vm in open_outages:
@@ -138,7 +139,11 @@ def _vm_samples(history: History) -> Iterator[tuple[str, Sample]]:
         if failovers or vm in history.unobserved:
             evidence = replace(timed, examined=len(failovers), unit="failovers")
             yield "failover", Sample(evidence, _longest_s(failovers))
-        gap = Sample(timed, _longest_s(stops[vm]))
+        booted = [each for each in history.booted_restarts if each.vm == vm]
+        is_booting = vm in history.end.running_on and not all(each.has_ended for each in booted)
+        if is_booting or any(each.omits_boot for each in booted):
+            timed = replace(timed, missing=timed.missing or "the end of its boot was not seen")
+        gap = Sample(timed, _longest_s([*stops[vm], *booted]))
         yield "gap", gap
         yield "client-gap", _client_sample(history, gap)
 

@@ -13,18 +13,29 @@ from lab.scenarios.triggers import Trigger, TriggerMonitor, line_random
 class RepeatingTriggers:
     """Tracks the lines whose trigger has an `every`, `times` or `chance` modifier."""
 
-    def __init__(self, lines: Sequence[Line], executed: Sequence[Line], seed: int) -> None:
+    def __init__(
+        self,
+        lines: Sequence[Line],
+        executed: Sequence[Line],
+        seed: int,
+        *,
+        with_one_shots: bool = False,
+    ) -> None:
         """`executed` lists the lines in the order in which the simulation ran them with this
-        seed.
+        seed. `with_one_shots` also tracks the triggers without a modifier.
         """
         self._monitors = [
             (line, TriggerMonitor(line.when, line_random(seed, line.number)))
             for line in lines
-            if isinstance(line.when, Trigger) and line.repeats
+            if isinstance(line.when, Trigger) and (line.repeats or with_one_shots)
         ]
         self._simulated = tuple(executed)
         self._event_count = 0
         """The number of events processed so far."""
+
+    @property
+    def can_fire(self) -> bool:
+        return any(monitor.fire_count < monitor.trigger.times for _, monitor in self._monitors)
 
     def due(self, observation: Observation) -> list[Line]:
         """Return the lines to run now.

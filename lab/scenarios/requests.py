@@ -39,6 +39,7 @@ from coordinator.vms.saving import SaveVm
 from lab.scenarios.aliases import standard_form
 from protocol.names import (
     AttemptId,
+    NodeName,
     QuorumMode,
     Verify,
     VmDisk,
@@ -191,12 +192,17 @@ def _switch_call(request: SwitchResource) -> HttpCall:
     return "POST", path("resources", request.resource, "start" if request.online else "stop"), None
 
 
+def _migrate(context: RequestContext, vm: VmName, node: NodeName | None = None) -> Request:
+    return MigrateVm(vm, node, DEFAULT_POLICY, Verify.FULL, context.migration_options)
+
+
+def _create(context: RequestContext, vm: VmName, node: NodeName | None = None) -> Request:
+    return CreateVm(vm, context.spec_for(vm), node, start=True)
+
+
 OPERATOR_COMMANDS = (
-    OperatorCommand(
-        "vm NEW on NODE",
-        lambda context, vm, node: CreateVm(vm, context.spec_for(vm), node, start=True),
-        _create_call,
-    ),
+    OperatorCommand("vm NEW on NODE", _create, _create_call),
+    OperatorCommand("vm NEW", _create, _create_call),
     OperatorCommand(
         "vm NEW on NODE version VERSION",
         lambda context, vm, node, version: CreateVm(
@@ -218,13 +224,8 @@ OPERATOR_COMMANDS = (
         lambda _, vm: SetDrive(vm, None, path=""),
         lambda made: ("PATCH", path("vms", made.vm, "drives", "dvd"), {"path": ""}),
     ),
-    OperatorCommand(
-        "migrate VM to NODE",
-        lambda context, vm, node: MigrateVm(
-            vm, node, DEFAULT_POLICY, Verify.FULL, context.migration_options
-        ),
-        _migrate_call,
-    ),
+    OperatorCommand("migrate VM to NODE", _migrate, _migrate_call),
+    OperatorCommand("migrate VM", _migrate, _migrate_call),
     OperatorCommand(
         "cancel",
         lambda context: CancelAttempt(context.newest_attempt()),

@@ -1,7 +1,8 @@
 """Scenario results, and their export as JSON data and JUnit XML."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Any
 
 import junitparser
@@ -9,7 +10,8 @@ import junitparser
 from cli.errors import EXIT_FAILED, EXIT_INCONCLUSIVE, EXIT_OK
 from lab.scenarios.expectations import ExpectationResult, Verdict
 from lab.scenarios.history import History
-from lab.scenarios.script import Script
+from lab.scenarios.lab_state import LabState
+from lab.scenarios.script import Line, Script
 
 EXIT_CODES = {
     Verdict.PASS: EXIT_OK,
@@ -55,6 +57,23 @@ class ScenarioResult:
                 for expectation in self.expectations
             ],
         }
+
+
+@dataclass(frozen=True, slots=True)
+class SimulatedRun:
+    """A script and its simulated run, which is the reference for a live run."""
+
+    path: Path
+    result: ScenarioResult
+    states: Mapping[int, LabState]
+    executed: tuple[Line, ...]
+    """The lines in the order in which they ran."""
+
+    seed: int
+
+    @property
+    def script(self) -> Script:
+        return self.result.script
 
 
 def worst_verdict(verdicts: Iterable[Verdict]) -> Verdict:

@@ -1,7 +1,7 @@
 """The parser for scenario scripts. The syntax is in docs/reference/scenarios.md.
 
 `lab.scenarios.simulated.runner` runs a script in simulation, and
-`lab.scenarios.live.runner` on real processes.
+`lab.scenarios.judged.runner` on real processes.
 """
 
 import re
@@ -16,6 +16,7 @@ from lab.errors import TopologyError
 from lab.scenarios.aliases import standard_form, standard_setting
 from lab.scenarios.expectations import Expectation, parse_expectation
 from lab.scenarios.live_commands import is_live_command
+from lab.scenarios.translation import Translation
 from lab.scenarios.triggers import Trigger, parse_trigger
 from lab.topology.san import volume_names
 from lab.topology.topology import Topology, find_topology
@@ -45,7 +46,7 @@ SETTING_KEYS = (
 QUOTED_CHARS_MAX = 16_384
 """The limit of a line's settings or conditions: shlex takes quadratic time in a token's length."""
 
-CREATES_VM = re.compile(r"(?:vm|run\s+vm\s+create) \s*(\S+)")
+CREATES_VM = re.compile(r"(?:^vm|(?:^run|&&)\s+vm\s+create) \s*(\S+)")
 
 WHEN = re.compile(r"""((?:[^":]|"[^"]*")+): *(.+)""")
 """Matches `CONDITIONS: COMMAND`. A colon inside quotes does not end the conditions."""
@@ -70,10 +71,20 @@ class Line:
     number: int = 1
     """The line number in the file."""
 
+    translation: Translation | None = None
+    """Of a `fault` or `run` line, once its script has been prepared for the simulation."""
+
+    @property
+    def commands(self) -> list[list[str]]:
+        """`command`, and the translated commands that follow it after `&&`."""
+        if self.translation is None:
+            return [standard_form(self.text.split())]
+        return [list(words) for words in self.translation.commands]
+
     @property
     def command(self) -> list[str]:
         """The tokens in standard form, whichever aliases the script uses."""
-        return standard_form(self.text.split())
+        return self.commands[0]
 
     @property
     def repeats(self) -> bool:
@@ -120,12 +131,12 @@ class Script:
     @cached_property
     def vms(self) -> tuple[str, ...]:
         """The topology's VMs, and those that the script creates."""
-        created = (match[1] for line in self.lines if (match := CREATES_VM.match(line.text)))
+        created = (name for line in self.lines for name in CREATES_VM.findall(line.text))
         return (*(self.topology.vms if self.topology else ()), *created)
 
     @cached_property
     def first_live_line(self) -> int | None:
-        """The number of the first line that the simulation cannot run, if there is one."""
+        """The number of the first line that the simulation cannot run without a translation."""
         settings = [number for key, number in self.setting_lines.items() if key in LIVE_SETTINGS]
         commands = [line.number for line in self.lines if is_live_command(line.text)]
         return min([*settings, *commands], default=None)
@@ -211,7 +222,7 @@ class Script:
     @cached_property
     def verb_counts(self) -> Counter[str]:
         """How often each command occurs, by its first token in standard form."""
-        return Counter(line.command[0] for line in self.lines)
+        return Counter(command[0] for line in self.lines for command in line.commands)
 
     @cached_property
     def vm_names(self) -> KeysView[str]:
@@ -232,12 +243,17 @@ class Script:
         """Nodes that the script adds and that are not initial members."""
         if self.topology is not None:
             return tuple(node for node in self.topology.nodes if node not in self.nodes)
-        added = [" ".join(line.command[1:]) for line in self.lines if _is_add(line)]
+        added = [node for line in self.lines if (node := _added_node(line))]
         return tuple(node for node in dict.fromkeys(added) if node not in self.nodes)
 
 
-def _is_add(line: Line) -> bool:
-    return line.command[0] == "add"
+def _added_node(line: Line) -> str:
+    match line.commands[-1]:
+        case ["add", *name] if line.translation is None:
+            return " ".join(name)
+        case ["add", node] | ["run", "node", "join", node] if re.fullmatch(r"node\d+", node):
+            return node
+    return ""
 
 
 def parse(text: str, folder: Path = Path(), topology: Topology | None = None) -> Script:

@@ -2,6 +2,7 @@
 that can never hold.
 """
 
+import contextlib
 import itertools
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field
@@ -15,7 +16,6 @@ from lab.scenarios.aliases import (
     OLD_VERBS,
     SHORTHANDS,
     SYNONYMS,
-    standard_form,
 )
 from lab.scenarios.conditions import (
     COMPARE,
@@ -36,6 +36,7 @@ from lab.scenarios.live_commands import (
 )
 from lab.scenarios.requests import OPERATOR_COMMANDS, matches, parse_setting
 from lab.scenarios.script import Line, Script, ScriptError
+from lab.scenarios.translation import translate_fault
 from lab.scenarios.triggers import Trigger
 from lab.topology.constants import CLOCK_RATES
 from lab.topology.marked_yaml import did_you_mean
@@ -135,7 +136,7 @@ def _find_errors(script: Script) -> Iterator[ScriptError]:
         state.has_witness = topology.quorum.witness is not None
         state.vms = dict.fromkeys(topology.vms)
     for line in script.lines:
-        messages = itertools.chain(_check_when(line, state), _check_command(line.text, state))
+        messages = itertools.chain(_check_when(line, state), _check_line(line, state))
         yield from (ScriptError(line.number, message) for message in messages)
     for expectation in script.expectations:
         if message := _check_satisfiable(expectation.condition, script):
@@ -207,21 +208,36 @@ def _check_live_command(text: str, state: _CheckState) -> Iterator[str]:
     match command:
         case InjectFault():
             state.live_faults.append(command)
+            faulted = dict(state.faulted)
+            with contextlib.suppress(ValueError):  # so that a short verb may heal it
+                list(_check_sequence(translate_fault(command, state.script.nodes), state))
+            state.faulted |= faulted
         case HealFault(fault) if fault in state.live_faults:
             state.live_faults.remove(fault)
         case HealFault():
             yield "no such fault is active: repeat the words of an earlier fault line"
-        case RunCommands([("vm", "create", name, *_), *_]):
-            state.vms[name] = None
+        case RunCommands(commands):
+            created = (words[2:3] for words in commands if words[:2] == ("vm", "create"))
+            state.vms.update(dict.fromkeys(itertools.chain(*created)))
         case Recover():
             state.live_faults.clear()
 
 
-def _check_command(command: str, state: _CheckState) -> Iterator[str]:
-    if is_live_command(command):
-        yield from (f"{command!r}: {message}" for message in _check_live_command(command, state))
-        return
-    tokens = standard_form(command.split())
+def _check_line(line: Line, state: _CheckState) -> Iterator[str]:
+    text = line.text
+    translation = line.translation
+    if translation is None and is_live_command(text):
+        yield from (f"{text!r}: {message}" for message in _check_live_command(text, state))
+    elif translation is None:
+        yield from _check_command(text, line.command, state)
+    elif not translation.is_heal:  # its fault has the same names
+        for command in translation.commands:
+            node = state.script.nodes[0]
+            tokens = [node if word and word == translation.role else word for word in command]
+            yield from _check_command(text, tokens, state)
+
+
+def _check_command(command: str, tokens: Sequence[str], state: _CheckState) -> Iterator[str]:
     forms = [form.split() for form in (*COMMANDS, *SHORTHANDS)]
     candidates = [form for form in forms if form[0] == tokens[0]]
     form = next((form for form in candidates if matches(form, tokens)), None)

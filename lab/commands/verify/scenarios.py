@@ -121,18 +121,18 @@ def run_scripts(
 
     backend, note = playing.find_fabric(fabric), progress_printer(as_json)
     loaded = {path: playing.load_script(path) for path in scripts}
-    schedules = {
-        path: load_schedule(path, backend)
-        for path, script in loaded.items()
-        if script.first_live_line is not None
-    }
-    simulations: dict[Path, playing.SimulatedRun] = {}
-    if backend is not None:
-        if simulated := [path for path in scripts if path not in schedules]:
-            note(f"Running {plural(len(simulated), 'scenario')} in simulated time first")
-        for path in simulated:
-            simulations[path] = playing.run_simulated(path, seed, watched)
-            playing.require_live_support(simulations[path], backend)
+    schedules = {}
+    simulations = {}
+    if backend is None:
+        for path, script in loaded.items():
+            playing.require_simulation_support(script, path)
+    else:
+        note(f"Trying {plural(len(loaded), 'scenario')} in simulated time first")
+        for path in loaded:
+            if reference := playing.find_reference(path, backend, seed, note):
+                simulations[path] = reference
+            else:
+                schedules[path] = load_schedule(path, backend)
         if any(script.creates_linux_vms for script in loaded.values()):
             prepare_linux_guests(note)
     with contextlib.ExitStack() as process:

@@ -1,6 +1,6 @@
-"""Runs a script on a live lab by the clock, and requires a cause for every disruption.
+"""Runs a script on a live lab, and requires a cause for every disruption.
 
-`hvlab chaos` uses it for all live runs, and `hvlab play` for scripts with live-only commands.
-Start with `live_runs.py`, which starts the lab. `runner.py` follows the schedule, `judged_run.py`
-executes its commands and `verdicts.py` judges what followed. See docs/internals/chaos.md.
+`hvlab chaos` and `hvlab play` use it for all live runs. Start with `live_runs.py`, which starts the
+lab. `runner.py` executes the lines: by the clock, or when `following.py` sees the simulated state.
+`judged_run.py` and `verdicts.py` judge what followed. See docs/internals/chaos.md.
 """

@@ -1,6 +1,7 @@
 """Runs the lines of a script side by side, and notes when each had an effect, and on what."""
 
 import asyncio
+import contextlib
 import json
 import math
 from collections.abc import Awaitable, Callable, Sequence
@@ -23,11 +24,12 @@ from lab.recording.fault_impacts import Layout, fault_impact
 from lab.recording.faults import find_sides
 from lab.recording.requests import REFUSALS
 from lab.scenarios.judged.impacts import (
-    COMMANDS_BY_VERB,
+    SIMILAR_COMMANDS,
     UNDONE_BY,
     commands_impact,
 )
 from lab.scenarios.live_commands import LAB_FOLDER, SINGLE_WORD_COMMANDS, InjectFault, RunCommands
+from lab.scenarios.translation import command_for
 from protocol.error_codes import ErrorCode
 
 OUTPUT_CHARS_MAX = 500
@@ -106,7 +108,7 @@ class Activities:
         await asyncio.gather(*tasks)
 
     async def take_evidence(self) -> None:
-        """Let the heals end, and verify the faults that stay."""
+        """Let the heals and the lifetimes end, and verify the faults that stay."""
         for task, held in self._faults.items():
             if held.is_due_to_heal.is_set():
                 await task
@@ -114,6 +116,9 @@ class Activities:
             async for _ in Poll(math.inf):
                 if task.done() or held.is_in_place:
                     break
+            if held.command.lifetime_s is not None and held.armed and held.armed.fired.is_set():
+                await task
+                continue
             try:
                 if held.armed and held.is_in_place:
                     await held.armed.verify()
@@ -139,7 +144,9 @@ class Activities:
                 if fault.trigger is not None:
                     held.activity.began_s = steady_time()
                 self._note_victims(held, fault)
-                await held.is_due_to_heal.wait()
+                with contextlib.suppress(TimeoutError):
+                    await asyncio.wait_for(held.is_due_to_heal.wait(), command.lifetime_s)
+                held.is_due_to_heal.set()
                 await fault.heal_early()
                 self._note_victims(held, fault)
                 await fault.verify()
@@ -231,7 +238,7 @@ class Activities:
         self, tokens: Sequence[str], call: Callable[[], Awaitable[object]], number: int
     ) -> None:
         """Make the API call of a plain verb, which does not wait for the operation to end."""
-        words = [*COMMANDS_BY_VERB.get(tokens[0], "migrate").split(), *tokens[1:]]
+        words = command_for(tokens) or (*SIMILAR_COMMANDS[tokens[0]].split(), *tokens[1:])
         activity = self._begin_request([words])
         error = None
         try:

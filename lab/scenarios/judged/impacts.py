@@ -46,30 +46,15 @@ UNDONE_BY = {
 }
 """The commands whose impact lasts until another command ends it."""
 
-COMMANDS_BY_VERB = {
-    "vm": "vm create",
-    "start": "vm start",
-    "stop": "vm stop",
-    "save": "vm save",
+SIMILAR_COMMANDS = {
     "cancel": "job cancel",
-    "add": "node join",
-    "evict": "node evict",
-    "drain": "drain",
-    "resume": "resume",
-    "failback": "resume",
-    "stop-node": "node stop",
     "shutdown": "node stop",
-    "start-node": "node start",
-    "clear-quarantine": "node start",
-    "weight": "node weight",
-    "stop-cluster": "cluster stop",
-    "start-cluster": "cluster start",
     "online": "csv maintenance",
     "offline": "csv maintenance",
     "quorum": "quorum set",
-    "force-quorum": "quorum force",
+    "configure": "vm set",
 }
-"""The `hvlab` command that has the impact of a script's plain verb. The others are as `migrate`."""
+"""For each short verb that stands for no `hvlab` command, one that has the same impact."""
 
 
 def commands_impact(commands: Sequence[Sequence[str]]) -> Impact:

@@ -29,6 +29,7 @@ from lab.scenarios.judged.result import NO_FAULT, UNHEALTHY, activity_evidence
 from lab.scenarios.judged.verdicts import Problem, find_problems, was_requested
 from lab.scenarios.live.observe import LabObserver
 from lab.scenarios.live_commands import HealFault, InjectFault, LiveCommand, Recover, RunCommands
+from lab.scenarios.metrics import PLANNED_CAUSES
 from lab.scenarios.script import Script
 from protocol.error_codes import ErrorCode
 
@@ -64,6 +65,11 @@ class JudgedRun:
         self.stuck = ""
         """How the cluster has failed to recover, so that the run cannot go on."""
 
+        self.planned_stops: set[tuple[str, str]] = set()
+        """The VM and kind of each stop that the cluster's settings call for, as in a drain."""
+
+        self.expects_guests = True
+        self.must_end_healthy = not script.ends_settled
         self.recoveries_s: list[float] = []
         self._cluster = cluster
         self._script = script
@@ -120,7 +126,7 @@ class JudgedRun:
         await self._wait_for_commands()
         await self.activities.take_evidence()
         is_recovered = all(activity.recovered_s < math.inf for activity in self.activities.all)
-        if not (is_recovered or self.stuck or self._script.ends_settled):
+        if self.must_end_healthy and not (is_recovered or self.stuck):
             await self._wait_until_healthy(self._find_health_problems)
         await self._judge()
 
@@ -300,11 +306,14 @@ class JudgedRun:
         await self._clients.aclose()
         self._clients = self._new_clients()
         record = Record(self._lines)
+        account = [
+            each
+            for each in find_disruptions(record, client_outages, with_boots=False)
+            if each.cause not in PLANNED_CAUSES or (each.vm, each.kind) not in self.planned_stops
+        ]
         problems = find_problems(
             self.activities.all,
-            _without_deleted_vms(
-                find_disruptions(record, client_outages, with_boots=False), record
-            ),
+            _without_deleted_vms(account, record),
             resets=resets,
             api_outages=self._api.outages,
             dependencies=find_dependencies(record, self._volumes),

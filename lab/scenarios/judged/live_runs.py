@@ -1,11 +1,11 @@
-"""Chaos runs on live labs: start a lab, record it, inject faults, check the record and stop it."""
+"""Runs on live labs: start a lab, record it, inject faults, check the record and stop it."""
 
 import asyncio
 import contextlib
 import math
 import secrets
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable
-from dataclasses import asdict, dataclass, replace
+from dataclasses import dataclass, replace
 from functools import partial
 from random import Random
 from typing import Any
@@ -13,7 +13,7 @@ from typing import Any
 from agent.validation.io.load import read_overload
 from cli.errors import EXIT_USAGE, CliError, Inconclusive, Interrupted
 from lab.checker.invariants import check_record
-from lab.checker.record import Event, Record, View, serialize_line
+from lab.checker.record import End, Record, View, serialize_line
 from lab.checker.report import unchecked_parts
 from lab.cluster import Cluster, running_cluster
 from lab.containers.remote import Result, run_on_fabric
@@ -22,6 +22,7 @@ from lab.errors import LabError, StartFailed
 from lab.faults.condition import apply_faults
 from lab.home import Home
 from lab.net.fabric.layout import Fabric
+from lab.process.clock import steady_time
 from lab.recording.live import LiveRecorder
 from lab.scenarios.expectations import Verdict
 from lab.scenarios.history import History, build_history
@@ -31,7 +32,6 @@ from lab.scenarios.judged.replay import Replay
 from lab.scenarios.judged.result import ChaosResult, compute_stats, join_reasons
 from lab.scenarios.judged.runner import OnlineChecker, ScheduleRunner
 from lab.scenarios.judged.schedule import Schedule
-from lab.scenarios.lab_state import LabState
 from lab.scenarios.live.lab import topology_for
 from lab.scenarios.live.observe import LabObserver
 from lab.topology.constants import CLOCK_RATES
@@ -94,6 +94,8 @@ class RunPlan:
     """A schedule and when to leave it. A subclass can add a check of its own."""
 
     reads_back_each_episode = True
+    trigger_wait_s = 0.0
+    """How long a trigger may still fire after the last line."""
 
     def __init__(self, seed: int, schedule: Schedule, duration_s: float = math.inf) -> None:
         self.seed = seed
@@ -111,7 +113,14 @@ class RunPlan:
 
     async def drive(self, runner: ScheduleRunner) -> None:
         """Run the schedule until the first `recover` after its time is up."""
-        await runner.run(Replay(self.schedule), lambda: runner.now_s < self._duration_s)
+        lines = Replay(self.schedule, self.trigger_wait_s, self.seed)
+        await runner.run(lines, lambda: runner.now_s < self._duration_s)
+
+    async def history(self, runner: ScheduleRunner) -> History:
+        """Return the history of the run, without the events of the lab's start."""
+        history = await full_history(runner)
+        events = tuple(event for event in history.events if event["at"] >= 0)
+        return replace(history, events=events, earlier_events=len(history.events) - len(events))
 
 
 async def run_judged(
@@ -152,9 +161,11 @@ async def run_plan(plan: RunPlan, topology: Topology, env: LiveEnvironment) -> C
                 note=env.note,
             )
             runner = ScheduleRunner(cluster, script, judged, checker, env.note)
-            async with contextlib.aclosing(judged):
+            async with contextlib.aclosing(judged), contextlib.aclosing(runner.clients):
                 await plan.drive(runner)
-                result = await _with_statistics(result, runner)
+                if judged.can_go_on:
+                    await recorder.catch_up()
+                result = await _with_statistics(result, plan, runner)
         result = _with_verdict(result, runner)
         if result.verdict is not Verdict.PASS:
             keep_logs(cluster.lab, env.home)
@@ -174,11 +185,13 @@ def explain_slow_start(error: LabError | CliError, overload: str) -> str:
     return f"the lab did not start in time: {error}" if cause else ""
 
 
-async def _with_statistics(result: ChaosResult, runner: ScheduleRunner) -> ChaosResult:
+async def _with_statistics(
+    result: ChaosResult, plan: RunPlan, runner: ScheduleRunner
+) -> ChaosResult:
     judged = runner.judged
     result = replace(result, duration_s=runner.now_s)
     try:
-        history = await _full_history(runner)
+        history = await plan.history(runner)
     except CliError as error:
         if judged.can_go_on:
             judged.inconclusive.append(f"the coordinator did not answer at the end: {error}")
@@ -210,7 +223,7 @@ def _with_verdict(result: ChaosResult, runner: ScheduleRunner) -> ChaosResult:
     was_forced = any(view.forced for view in record.lines_of(View))
     if was_forced and runner.checker.violation is not None:
         judged.failures.append(f"I1: {runner.checker.violation.text}")
-    elif report.inconclusive_reason:
+    elif report.inconclusive_reason and (judged.expects_guests or record.copies):
         judged.inconclusive.append(report.inconclusive_reason)
     ineffective = judged.activities.ineffective.items()
     return replace(
@@ -229,26 +242,28 @@ def _with_verdict(result: ChaosResult, runner: ScheduleRunner) -> ChaosResult:
     )
 
 
-async def _full_history(chaos: ScheduleRunner) -> History:
-    """Add what expectations need to the history, and leave out the commands without an effect."""
-    observer = LabObserver(chaos.cluster)
+async def full_history(runner: ScheduleRunner) -> History:
+    """Build the history from the record and the API, without the commands that had no effect."""
+    cluster = runner.cluster
+    observer = LabObserver(cluster)
     stored, _ = await observer.fetch_stored_state()
-    began_s = chaos.began_steady_s
-    logged = await chaos.cluster.in_own_time(await chaos.cluster.events())
-    events = [event for event in logged if event["at"] >= began_s]
-    ineffective = chaos.judged.activities.ineffective
-    commands = list(chaos.commands)
-    for number, (fired_at, victims) in chaos.judged.activities.hits.items():
+    began_s = runner.began_steady_s
+    activities = runner.judged.activities
+    commands = list(runner.commands)
+    for number, (fired_at, victims) in activities.hits.items():
         commands[number] = replace(commands[number], victims=victims, fired_s=fired_at - began_s)
-    return replace(
-        await _history(chaos),
+    history = build_history(
+        began_s=began_s,
+        duration_s=runner.now_s,
+        commands=(each for at, each in enumerate(commands) if at not in activities.ineffective),
+        events=await cluster.in_own_time(await cluster.events()),
+        attempts=await cluster.in_own_time(await cluster.api.attempts(limit=ATTEMPTS_MAX)),
         end=replace(observer.sample_guests(), stored=stored),
-        events=tuple({**event, "at": event["at"] - began_s} for event in events),
-        earlier_events=len(logged) - len(events),
-        commands=tuple(
-            command for number, command in enumerate(commands) if number not in ineffective
-        ),
+        isolation_waits=(await cluster.api.get("/status")).get("isolation_waits", ()),
+        outages=await runner.clients.disruptions(),
+        record=Record([*runner.checker.lines, End(at=steady_time())]),
     )
+    return replace(history, clients=await runner.clients.waits())
 
 
 @contextlib.asynccontextmanager
@@ -262,12 +277,3 @@ async def recording(cluster: Cluster, checker: OnlineChecker) -> AsyncIterator[L
     finally:
         recorder.stop.set()
         await task
-
-
-async def _history(chaos: ScheduleRunner) -> History:
-    """Build the history from the run record and the coordinator's list of migration attempts."""
-    record, began_s = Record(chaos.checker.lines), chaos.began_steady_s
-    attempts = await chaos.cluster.in_own_time(await chaos.cluster.api.attempts(limit=ATTEMPTS_MAX))
-    events = map(asdict, record.lines_of(Event))
-    end = LabState({}, {})
-    return build_history(began_s, chaos.now_s, record, chaos.commands, events, attempts, end)

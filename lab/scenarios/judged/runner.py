@@ -1,33 +1,40 @@
-"""Follows a schedule on a live lab, while the record is checked online."""
+"""Executes a script on a live lab, while the record is checked online."""
 
 import asyncio
-from collections.abc import Callable
+import contextlib
+from collections.abc import Awaitable, Callable
 from functools import partial
 
-from cli.errors import Inconclusive
+from cli.errors import CliError, Inconclusive
+from lab.checker.disruptions import find_disruptions
 from lab.checker.finding import Counterexample
 from lab.checker.online import SingleCopyMonitor
-from lab.checker.record import Line
+from lab.checker.record import Line, Record
 from lab.cluster import Cluster
 from lab.errors import LabError
+from lab.net.clients.ssh import BOOT_TIMEOUT_S
+from lab.polling import Poll
 from lab.process.clock import steady_time
+from lab.recording.clients import LiveClients
 from lab.scenarios.aliases import standard_form
-from lab.scenarios.conditions import StepReached
+from lab.scenarios.conditions import Observation, StepReached
 from lab.scenarios.history import ExecutedCommand
 from lab.scenarios.judged.judged_run import JudgedRun
 from lab.scenarios.judged.live_state import REQUEST_TIMEOUT_S, fetch_step
 from lab.scenarios.judged.replay import Replay
 from lab.scenarios.judged.schedule import parse_schedule_line, with_fire_time
 from lab.scenarios.live.faults import LiveFaults
-from lab.scenarios.live.lab import DISK_BYTES, LEDGER_GUEST, LIGHT_GUEST, guest_for
+from lab.scenarios.live.lab import DISK_BYTES, LEDGER_GUEST, LIGHT_GUEST, guest_for, with_guest
+from lab.scenarios.live.observe import LabObserver
 from lab.scenarios.live.operations import send_request
-from lab.scenarios.live_commands import RECOVER, InjectFault, parse_live_command
+from lab.scenarios.live_commands import RECOVER, InjectFault, RunCommands, parse_live_command
 from lab.scenarios.requests import RequestContext, build_request
 from lab.scenarios.script import Script
 from protocol.io.clock import boottime
 from protocol.names import AttemptId
 
 POLL_INTERVAL_S = 0.1
+LAST_REPLY_TIMEOUT_S = 3.0
 SLOW_MIGRATION = (("rate_bytes_per_s", 40_000_000),)
 """Slows the first round to 0.4 s, long enough to inject a fault during it."""
 
@@ -75,12 +82,16 @@ class ScheduleRunner:
         self._began_s = boottime()
         self._script = script
         self.note = note
-        self._faults = LiveFaults(cluster, REQUEST_TIMEOUT_S)
+        self.faults = LiveFaults(cluster, REQUEST_TIMEOUT_S)
+        self.observer = LabObserver(cluster, checker.check)
+        self.clients = LiveClients(cluster)
+        """Those that measure `client-gap`."""
+
         self._step: StepReached | None = None
         self._requests: list[asyncio.Task[None]] = []
         guest = LEDGER_GUEST if script.volumes else LIGHT_GUEST
         self._request_context = RequestContext(
-            spec=guest_for(script) if script.creates_linux_vms else guest,
+            spec=guest_for(script) if script.creates_linux_vms or script.needs_clients else guest,
             witness_for=lambda _mode: None,
             newest_attempt=lambda: AttemptId(self._step.attempt if self._step else 0),
             migration_options=SLOW_MIGRATION,
@@ -94,11 +105,16 @@ class ScheduleRunner:
 
     async def run(self, lines: Replay, after_episode: Callable[[], bool]) -> None:
         """Run the lines, and judge the end. `after_episode` returns whether to go on."""
+        await self.judge(self._run_lines(lines, after_episode))
+
+    async def judge(self, lines: Awaitable[None]) -> None:
+        """Wait for the work that executes the lines, and judge the end."""
         try:
-            await self._run_lines(lines, after_episode)
+            await lines
             if self.judged.can_go_on:
                 await asyncio.gather(*self._requests)
                 await self.judged.finish()
+                await self._wait_until_guests_serve()
         except InvariantViolated as violation:
             self.judged.failures.append(str(violation))
         finally:
@@ -106,15 +122,48 @@ class ScheduleRunner:
                 task.cancel()
             await asyncio.gather(*self._requests, return_exceptions=True)
 
+    async def _wait_until_guests_serve(self) -> None:
+        """Let the gaps end. The account of disruptions shows one that does not."""
+        script = self._script
+        if script.needs_clients:
+            await self.add_clients()
+            with contextlib.suppress(LabError):
+                await self.clients.wait_for_replies(LAST_REPLY_TIMEOUT_S)
+        if any(expectation.includes_boots for expectation in script.expectations):
+            async for _ in Poll(BOOT_TIMEOUT_S, 5 * POLL_INTERVAL_S):
+                running = self.observer.sample_guests().running_on
+                account = find_disruptions(Record(self.checker.lines))
+                restarts = (each for each in account if each.kind == "restart")
+                if all(each.has_ended or each.vm not in running for each in restarts):
+                    break
+
+    async def add_clients(self) -> None:
+        """Start a client for each running service that has none. One without it is not checked."""
+        with contextlib.suppress(CliError, LabError, TimeoutError):
+            async with asyncio.timeout(REQUEST_TIMEOUT_S):
+                online = [vm for vm in await self.cluster.api.vms() if vm["state"] == "Online"]
+            await self.clients.add(
+                vm["name"] for vm in online if vm["workload"].startswith("service") and vm["switch"]
+            )
+
+    async def _observe(self) -> Observation | None:
+        with contextlib.suppress(CliError, TimeoutError):
+            async with asyncio.timeout(REQUEST_TIMEOUT_S):
+                return await self.observer.observe()
+        return None
+
     async def _run_lines(self, lines: Replay, after_episode: Callable[[], bool]) -> None:
         recovering_s = 0.0
         is_set_up = False
         while not lines.is_over:
             self.checker.check()
-            if self._script.triggers or self._script.verb_counts["cancel"]:
+            if self._script.steps or self._script.verb_counts["cancel"]:
                 self._step = await fetch_step(self.cluster)
+            if self._script.needs_clients:
+                await self.add_clients()
+            observation = await self._observe() if lines.needs_observations else None
             at_s = self.now_s - recovering_s
-            for line in lines.due_lines(at_s, self._step):
+            for line in lines.due_lines(at_s, self._step, observation):
                 began_s = self.now_s
                 text = self._log(line, at_s)
                 await self._execute(text, number=len(self.commands) - 1)
@@ -137,7 +186,12 @@ class ScheduleRunner:
     async def _execute(self, text: str, number: int) -> None:
         if text == RECOVER:
             await asyncio.gather(*self._requests)
-        if (command := parse_live_command(text)) is not None:
+        command = parse_live_command(text)
+        if isinstance(command, RunCommands):
+            command = RunCommands(
+                tuple(with_guest(each, self._script) for each in command.commands)
+            )
+        if command is not None:
             await self.judged.execute(command, number)
             return
         tokens = standard_form(text.split())
@@ -150,15 +204,21 @@ class ScheduleRunner:
 
     async def _execute_plain_fault(self, tokens: list[str], number: int) -> None:
         """Inject or heal a fault. One that is no longer applicable is reported and skipped."""
-        activities = self.judged.activities
-        began_s = steady_time()
         try:
-            await self._faults.execute(tokens)
-            if tokens[0] == "kill-guest":  # nothing is left to heal, so the lab does not list it
-                activities.add_fault(InjectFault(tokens[0], tokens[1], {}), began_s)
+            await self.execute_fault(tokens)
         except Inconclusive as error:
             self.judged.inconclusive.append(f"{' '.join(tokens)}: {error}")
         except LabError as error:
-            activities.ineffective[number] = str(error)
+            self.judged.activities.ineffective[number] = str(error)
             self.note(f"         {' '.join(tokens)} was skipped: {error}")
-        activities.follow_fault_list()
+
+    async def execute_fault(self, tokens: list[str]) -> None:
+        """Execute a short verb that injects or heals a fault, and account for it."""
+        activities = self.judged.activities
+        began_s = steady_time()
+        try:
+            await self.faults.execute(tokens)
+            if tokens[0] == "kill-guest":  # nothing is left to heal, so the lab does not list it
+                activities.add_fault(InjectFault(tokens[0], tokens[1], {}), began_s)
+        finally:
+            activities.follow_fault_list()

@@ -1,5 +1,4 @@
-"""The live backend of scenarios: runs a script on real processes.
+"""The parts with which `judged` runs a script on real processes.
 
-Start with `runner.py`. `lab.py` derives the topology, and `faults.py` and `operations.py` execute
-commands.
+`lab.py` derives the topology, and `faults.py` and `operations.py` execute short verbs.
 """

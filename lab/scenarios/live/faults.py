@@ -14,10 +14,9 @@ from lab.faults.active import ActiveFaults
 from lab.faults.clocks import SkewClock
 from lab.faults.live import LIVE_FAULTS
 from lab.faults.storage import has_witness_lun
-from lab.scenarios.aliases import standard_form
+from lab.scenarios.aliases import LINK_CUTS, NAMED_CUTS, standard_form
 from lab.topology.san import SAN
 
-NAMED_IN_HEAL = ("cut-witness", "cut-network", "cut-link", "drop-outbound", "drop-inbound")
 REVIVALS = {"restart": "restart", "unpause": "resume"}
 
 MIN_PAUSE_S = 0.3
@@ -31,9 +30,13 @@ class LiveFaults:
     """Injects faults into one lab and heals them. Each fault is verified to have taken effect."""
 
     def __init__(self, cluster: Cluster, timeout_s: float) -> None:
-        self.cluster, self._timeout_s = cluster, timeout_s
+        self.cluster = cluster
+        self.timeout_s = timeout_s
         self._faulted_coordinator = ""
         """The coordinator that was last killed or paused."""
+
+        self.waiting: dict[int, str] = {}
+        """What each fault must hit in order to count, by its id in the lab's list."""
 
         self._paused_leader = ""
         self._paused_at_s: dict[str, float] = {}
@@ -59,7 +62,7 @@ class LiveFaults:
                 await self._heal("witness-down", "", {})
             case ["heal", node]:
                 await self._heal(*self._translate(["isolate", node]))
-            case ["heal", verb, *names] if verb in NAMED_IN_HEAL:
+            case ["heal", verb, *names] if verb in (*NAMED_CUTS, *LINK_CUTS):
                 await self._heal(*self._translate([verb, *names]))
             case ["heal", *groups]:
                 await self._heal(*self._translate(["cut", *groups]))
@@ -84,7 +87,9 @@ class LiveFaults:
 
     async def _inject(self, name: str, target: str, options: dict[str, str]) -> None:
         fault = LIVE_FAULTS[name].make(self.cluster.lab, target, **options)
-        await self._active.inject(name, target, [fault], options)
+        fault_id = await self._active.inject(name, target, [fault], options)
+        if fault.waits_for:
+            self.waiting[fault_id] = fault.waits_for
 
     async def _heal(self, name: str, target: str, options: dict[str, str]) -> None:
         """Heal such faults. There are none if their trigger has not fired."""
@@ -142,7 +147,7 @@ class LiveFaults:
         """Wait for another coordinator to lead, which happens when the old leader's store lease
         expires, and switch to its API.
         """
-        leader = await wait_for_leader(self.cluster.lab, self._timeout_s)
+        leader = await wait_for_leader(self.cluster.lab, self.timeout_s)
         if leader.name == self._faulted_coordinator:
             raise LabError(f"{leader.name} still leads: pause or kill it before a takeover")
         self.cluster.api = Client(leader.ready["api"], timeout_s=self.cluster.api.timeout_s)

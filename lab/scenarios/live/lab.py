@@ -11,13 +11,14 @@ from lab.errors import LabError
 from lab.scenarios.aliases import LINK_CUTS
 from lab.scenarios.live.speed import faster_topology
 from lab.scenarios.script import Line, Script, ScriptError
+from lab.scenarios.translation import split_options
 from lab.scenarios.triggers import Trigger
 from lab.topology.parts import WITNESS_KINDS
 from lab.topology.san import witness_lun
 from lab.topology.topology import Topology
 from protocol.migration_options import Marking
 from protocol.names import Fill, LinuxGuest, QuorumMode, Step, VmSpec
-from protocol.workload import parse_workload
+from protocol.workload import format_workload, parse_workload
 
 DELAY_S = 0.2
 THRESHOLD = 5
@@ -117,8 +118,6 @@ def check_live_support(script: Script) -> ScriptError | None:
         return ScriptError(script.setting_lines["topology"], "client-gap needs the script's VMs")
     if script.creates_linux_vms and script.needs_clients:
         return ScriptError(script.setting_lines["guest"], "client-gap needs synthetic guests")
-    if script.first_live_line is not None and script.needs_clients:
-        return ScriptError(script.first_live_line, "client-gap cannot be combined with this line")
     for line in script.lines:
         if script.creates_linux_vms and not _suits_linux(line):
             reason = "only S4 and S5 of a Linux guest's migration last long enough to trigger on"
@@ -170,9 +169,8 @@ def check_container_support(script: Script) -> ScriptError | None:
 
 
 def _follows_migrate(line: Line, script: Script) -> bool:
-    requests = (
-        other.number for other in script.lines if other.text.startswith(("migrate ", "drain "))
-    )
+    verbs = ("migrate", "drain", "run", "cmdlet")
+    requests = (other.number for other in script.lines if other.command[0] in verbs)
     return any(number < line.number for number in requests)
 
 
@@ -198,8 +196,10 @@ def topology_for(
     properties = [f"QuorumGraceTime: {math.ceil(grace_s)}"]
     if script.first_live_line is not None:  # other scripts verify in their migrate commands
         properties.append("MigrationMemoryCheck: 1")
-    if script.has_command("drain") and (options := dict(migration_options_for(script))):
-        # A drain takes no migration options, so set the rate for the whole cluster.
+    if any(map(script.has_command, ("drain", "run"))) and (
+        options := dict(migration_options_for(script))
+    ):
+        # These do not take the migration options, so set the rate for the whole cluster.
         properties.append(f"MigrationRate: {options['rate_bytes_per_s'] // 10**6}")
     sections = [
         f"personality: {script.personality.value}",
@@ -255,6 +255,24 @@ def guest_for(script: Script) -> VmSpec:
     return (
         BUSY_GUEST if migration_options_for(script) and not script.limits_blackouts else LIGHT_GUEST
     )
+
+
+def with_guest(command: tuple[str, ...], script: Script) -> tuple[str, ...]:
+    """Give the script's guest to a `vm create` that does not describe its own."""
+    arguments, options = split_options(command)
+    if arguments[:2] != ["vm", "create"] or options.keys() - {"--node", "--version"}:
+        return command
+    spec = guest_for(script)
+    command += ("--memory", f"{spec.memory_bytes // MIB}MiB")
+    if spec.guest is None:
+        command += ("--workload", format_workload(spec.workload))
+    else:
+        command += ("--guest", "linux", "--append", spec.guest.append)
+    if spec.switch:
+        command += ("--switch", spec.switch)
+    if script.volumes:
+        command += ("--disk", f"{DISK_BYTES // MIB}MiB")
+    return command
 
 
 def migration_options_for(script: Script) -> tuple[tuple[str, Any], ...]:

@@ -1,20 +1,16 @@
-"""Observation of a live lab: its state, its guests and the history of the run.
+"""Observation of a live lab: its state and its guests.
 
 Guests are found among the host's processes and read from their shared memory, without asking an
 agent.
 """
 
 import os
-from collections.abc import Sequence
+from collections.abc import Callable
 from typing import Any
 
 from agent.vm.qemu.integration import LINE_BYTES_MAX, IntegrationMonitor
 from cli.errors import NoApi
 from cli.io.client import Client
-from lab.checker.disruptions import Disruption
-from lab.checker.finding import Counterexample
-from lab.checker.online import SingleCopyMonitor
-from lab.checker.record import Line, Record
 from lab.cluster import Cluster
 from lab.deploy import worker_probe
 from lab.errors import LabError
@@ -23,10 +19,8 @@ from lab.polling import Poll
 from lab.process.clock import steady_time
 from lab.process.procfs import is_frozen, stat
 from lab.scenarios.conditions import Observation
-from lab.scenarios.history import ExecutedCommand, History, build_history
 from lab.scenarios.lab_state import LabState, StoredState, group_by_vm
 from protocol.api.attempts import Attempt
-from protocol.io.clock import boottime
 from protocol.messages.power import GuestHeartbeat
 
 BOOT_POLL_INTERVAL_S = 0.1
@@ -36,33 +30,17 @@ ATTEMPTS_MAX = 1000
 class LabObserver:
     """Collects observations of one lab, starting when its cluster has formed."""
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: Cluster, check: Callable[[], None] = lambda: None) -> None:
+        """`check` raises LabError if the record so far shows a VM that ran twice."""
         self.cluster = cluster
-        self._began_s, self._began_steady_s = boottime(), steady_time()
-        self._commands: list[ExecutedCommand] = []
-        self._lines: list[Line] = []
-        self._monitor = SingleCopyMonitor()
-        self._overlap: Counterexample | None = None
-
-    def on_line(self, line: Line) -> None:
-        """Take a line of the run record."""
-        self._lines.append(line)
-        self._overlap = self._overlap or self._monitor.on_line(line)
-
-    def raise_on_overlap(self) -> None:
-        """Raise LabError if the record so far shows two copies of a VM that ran at once."""
-        if self._overlap is not None:
-            raise LabError(self._overlap.text)
-
-    def record_command(self, text: str) -> None:
-        """Record that a script command runs now."""
-        self._commands.append(ExecutedCommand(boottime() - self._began_s, text))
+        self._check = check
+        self._began_steady_s = steady_time()
 
     # ---- guests
 
     def sample_guests(self) -> LabState:
         """Return where guests exist and where they run. Raises LabError if a VM runs twice."""
-        self.raise_on_overlap()
+        self._check()
         by_vm = worker_probe.all_workers(self.cluster.lab)
         try:
             alive = [(vm, copy) for vm, copies in by_vm.items() for copy in copies]
@@ -130,23 +108,6 @@ class LabObserver:
     async def _events(self) -> list[dict[str, Any]]:
         events = await self.cluster.in_own_time(await self.cluster.events())
         return [event for event in events if event["at"] >= self._began_steady_s]
-
-    async def history(self, end: LabState, outages: Sequence[Disruption]) -> History:
-        self.raise_on_overlap()
-        attempts = await self.cluster.api.attempts(limit=ATTEMPTS_MAX)
-        duration_s = boottime() - self._began_s
-        status = await self.cluster.api.get("/status")
-        return build_history(
-            began_s=self._began_steady_s,
-            duration_s=duration_s,
-            record=Record(self._lines),
-            commands=self._commands,
-            events=await self.cluster.in_own_time(await self.cluster.events()),
-            attempts=await self.cluster.in_own_time(attempts),
-            end=end,
-            isolation_waits=status.get("isolation_waits", ()),
-            outages=outages,
-        )
 
 
 def migration_progress(attempt: Attempt) -> dict[str, float]:

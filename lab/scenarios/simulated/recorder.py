@@ -64,8 +64,8 @@ class HistoryRecorder:
     def now_s(self) -> float:
         return self.cluster.world.now - self._began_s
 
-    def record_command(self, text: str) -> None:
-        self.commands.append(ExecutedCommand(self.now_s, text))
+    def record_command(self, text: str, short_verb: str) -> None:
+        self.commands.append(ExecutedCommand(self.now_s, text, short_verb=short_verb))
 
     def _sample(self) -> None:
         self._previous_hook()

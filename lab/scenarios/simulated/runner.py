@@ -17,10 +17,14 @@ from coordinator.store.interface import Row
 from lab.scenarios.conditions import EventLogged, Observation
 from lab.scenarios.history import History
 from lab.scenarios.lab_state import END, LabState, StoredState, group_by_vm
+from lab.scenarios.live_commands import is_live_command
 from lab.scenarios.requests import RequestContext, build_request
 from lab.scenarios.script import Line, Script
+from lab.scenarios.simulated.preparation import prepare
 from lab.scenarios.simulated.recorder import EVENTS, HistoryRecorder
 from lab.scenarios.simulated.settling import SETTLED_WITHIN_S, run_until_settled
+from lab.scenarios.simulated.translated_lines import TranslatedLines
+from lab.scenarios.translation import Words
 from lab.scenarios.triggers import Trigger, TriggerMonitor, line_random
 from lab.simulation.cluster import WITNESS_BY_MODE, SimCluster, SimConfig, random_clock_rates
 from lab.simulation.faults.catalog import (
@@ -66,7 +70,9 @@ class SimScenarioRunner:
         With `is_coded`, every message is encoded and decoded in transit, which is slower. The
         messages of a topology's cluster, which may be large, never are.
         """
-        self.seed = seed = script.seed if seed is None else seed
+        script = prepare(script)
+        seed = script.seed if seed is None else seed
+        self.seed: int = seed
         self.log: list[str] = []
         self.states: dict[int, LabState] = {}
         """The state before each timed line, by line index, and the final state under `END`."""
@@ -82,12 +88,13 @@ class SimScenarioRunner:
         self._at_steps: dict[Step, list[Line]] = {}
         self._cuts: dict[tuple[str, ...], Cut] = {}
         self._open_cuts: dict[tuple[str, ...], Cut] = {}
-        self.cluster = (
+        self.cluster: SimCluster = (
             SimCluster(seed, _build_setting(script, seed, is_coded))
             if script.topology is None
             else TopologyCluster(seed, script.topology, _build_setting(script, seed, False))
         )
         self._recorder = HistoryRecorder(self.cluster)
+        self._translated = TranslatedLines(self)
         self.load(script)
         newest = partial(_newest_attempt, self.cluster)
         self._request_context = RequestContext(
@@ -103,7 +110,9 @@ class SimScenarioRunner:
 
     def load(self, script: Script) -> None:
         """Take the lines of a script that has the same settings, before any line has run."""
-        self.script, self._lines = script, script.lines
+        script = prepare(script)
+        self.script: Script = script
+        self._lines = script.lines
         self.cluster.is_coordinator_everywhere = script.is_coordinator_everywhere
         self._monitors = [
             (TriggerMonitor(on, line_random(self.seed, line.number)), line)
@@ -138,8 +147,8 @@ class SimScenarioRunner:
         self._began_s = cluster.world.now
         self._recorder.begin()
         if linux_vms := self.script.linux_vms:
-            self._log(f"{STAND_INS}: {name_list(linux_vms)}")
-        cluster.checker.on_log = self._log
+            self.note(f"{STAND_INS}: {name_list(linux_vms)}")
+        cluster.checker.on_log = self.note
         cluster.on_step.append(self._on_step)
         if self.script.settings.get("events") == "on":
             cluster.store.on_change(EVENTS, self._log_expected_event)
@@ -151,23 +160,31 @@ class SimScenarioRunner:
             isinstance(condition, EventLogged) and condition.matches(event)
             for condition in conditions
         ):
-            self._log(f"event {event['id']}: {event['text']}")
+            self.note(f"event {event['id']}: {event['text']}")
 
     def settle(self) -> str:
         """Run until the cluster is healthy or has settled, or a timeout, and return the log."""
-        cluster, world = self.cluster, self.cluster.world
-        if not self.script.ends_settled:
-            world.run_while(lambda: bool(self.problems()), world.now + SETTLE_TIMEOUT_S)
-            last_line = "; ".join(self.problems()) or HEALTHY
-        elif run_until_settled(cluster):
-            last_line = SETTLED
-        else:
-            last_line = f"the cluster is still changing after {SETTLED_WITHIN_S:g} s"
+        cluster = self.cluster
+        deadline_s = cluster.world.now + SETTLED_WITHIN_S
+        last_line = self._run_to_the_end()
+        while self._translated.is_busy and cluster.world.now < deadline_s:
+            cluster.world.run_while(lambda: self._translated.is_busy, deadline_s)
+            last_line = self._run_to_the_end()
         self.states[END] = self.snapshot()
         for words in cluster.checker.votes.exemptions:
-            self._log(f"exempt: {words}")
-        self._log(last_line)
+            self.note(f"exempt: {words}")
+        self.note(last_line)
         return "\n".join(self.log) + "\n"
+
+    def _run_to_the_end(self) -> str:
+        """Return the last line of the log."""
+        world = self.cluster.world
+        if not self.script.ends_settled:
+            world.run_while(lambda: bool(self.problems()), world.now + SETTLE_TIMEOUT_S)
+            return "; ".join(self.problems()) or HEALTHY
+        if run_until_settled(self.cluster):
+            return SETTLED
+        return f"the cluster is still changing after {SETTLED_WITHIN_S:g} s"
 
     def problems(self) -> list[str]:
         """Return what keeps the cluster from being healthy."""
@@ -191,6 +208,7 @@ class SimScenarioRunner:
         for line in self._lines:
             if line not in self.executed:
                 yield f"line {line.number}: {line.text}", "its trigger never fired"
+        yield from self._translated.ineffective()
         for names, cut in self._cuts.items():
             if not cut.took_effect():
                 yield f"cut {' '.join(names)}", "it dropped no traffic"
@@ -202,7 +220,7 @@ class SimScenarioRunner:
         def changed(subject: str, words: str) -> None:
             if self._began_s and words != last_logged[subject]:
                 last_logged[subject] = words
-                self._log(words)
+                self.note(words)
 
         def view(row: Row) -> None:
             if row.value is not None and row.value["held"]:
@@ -214,19 +232,20 @@ class SimScenarioRunner:
                 changed("witness", f"witness holder: {after.node or 'none'}")
 
         def ended(worker: SimWorker) -> None:
-            self._log(f"{worker.vm} ended on {worker.incarnation}")
+            self.note(f"{worker.vm} ended on {worker.incarnation}")
 
         cluster.store.on_change("view", view)
         for witness in cluster.witnesses.values():
             witness.on_write.append(written)
         cluster.checker.on_worker_exit = ended
 
-    def _log(self, words: str) -> None:
+    def note(self, words: str) -> None:
         self.log.append(f"{self.cluster.world.now - self._began_s:8.3f} {words}")
 
-    def _on_step(self, step: Step, _: AttemptId) -> None:
+    def _on_step(self, step: Step, attempt: AttemptId) -> None:
+        self._translated.on_step(step, attempt)
         if lines := self._at_steps.pop(step, []):
-            self._log(f"# reached {step.value} ({step.description})")
+            self.note(f"# reached {step.value} ({step.description})")
         for line in lines:
             self.cluster.world.after(0.0, self.execute, line)
 
@@ -237,7 +256,7 @@ class SimScenarioRunner:
     def _on_observation(self, observation: Observation) -> None:
         for monitor, line in self._monitors:
             if monitor.should_fire(observation):
-                self._log(f"# line {line.number} triggered")
+                self.note(f"# line {line.number} triggered")
                 self.cluster.world.after(0.0, self.execute, line)
 
     def snapshot(self) -> LabState:
@@ -263,16 +282,33 @@ class SimScenarioRunner:
 
     def execute(self, line: Line) -> None:
         """Execute a line now."""
-        self._log(f"# {line.text}")
-        self._recorder.record_command(line.text)
+        self.note(f"# {line.text}")
         self.executed.append(line)
-        self._action(line)()
+        if line.translation is None:
+            self._translated.forget_healed(tuple(line.command))
+            self.apply(line.text, tuple(line.command))
+        else:
+            self._translated.start(line, line.translation)
 
-    def _action(self, line: Line) -> Callable[[], Any]:
-        words = line.command
-        request, machines = build_request(words, self._request_context), self.cluster.machines
-        if request is not None:
-            return partial(self._send, request)
+    def apply(
+        self,
+        text: str,
+        words: Words,
+        on_response: Callable[[Response], None] | None = None,
+        memory_bytes: int = 0,
+    ) -> None:
+        """Execute a short verb for the line `text`. `memory_bytes` is the size of a new VM."""
+        self._recorder.record_command(text, " ".join(words))
+        context = self._request_context
+        if memory_bytes:
+            context = replace(context, spec=replace(context.spec, memory_bytes=memory_bytes))
+        if (request := build_request(words, context)) is None:
+            self._action(text, words)()
+        else:
+            self._send(request, on_response)
+
+    def _action(self, text: str, words: Words) -> Callable[[], Any]:
+        machines = self.cluster.machines
         match words:
             case [verb, "coordinator"]:
                 return self._coordinator_action(verb)
@@ -296,20 +332,22 @@ class SimScenarioRunner:
                 return _noop
             case ["witness", "down" | "up" as verb]:
                 return partial(self._set_witness, is_down=verb == "down")
-        return self._network_action(line)
+        return self._network_action(text, words)
 
-    def _send(self, request: Request) -> None:
+    def _send(self, request: Request, on_response: Callable[[Response], None] | None) -> None:
         match request:
             case JoinNode(node):
                 self.cluster.checker.expected_members.add(node)
             case EvictNode(node):
                 self.cluster.checker.expected_members.discard(node)
-        self.cluster.submit(request, self._on_response)
 
-    def _on_response(self, response: Response) -> None:
-        """Log a refused request."""
-        if not isinstance(response, Accepted):
-            self._log(f"refused: {response.message}")
+        def on_answer(response: Response) -> None:
+            if not isinstance(response, Accepted):
+                self.note(f"refused: {response.message}")
+            if on_response is not None:
+                on_response(response)
+
+        self.cluster.submit(request, on_answer)
 
     def _kill_guest(self, vm: VmName) -> None:
         for machine in self.cluster.machines.values():
@@ -359,43 +397,43 @@ class SimScenarioRunner:
                 return self._san.thaw
         raise ValueError(f"unknown command: {verb} san")
 
-    def _network_action(self, line: Line) -> Callable[[], Any]:
-        match line.command:
+    def _network_action(self, text: str, words: Words) -> Callable[[], Any]:
+        match words:
             case ["partition", *groups]:
                 pairs = sorted(cuts_between(*(group.split(",") for group in groups)))
                 paths = tuple((net, *pair) for net in self.cluster.networks for pair in pairs)
-                return self._new_cut(line, tuple(groups), Cut(self.cluster, paths)).inject
+                return self._new_cut(text, tuple(groups), Cut(self.cluster, paths)).inject
             case ["cut-network", network]:
                 links = cut_links(self.cluster, network)
-                return self._new_cut(line, tuple(line.command), links).inject
+                return self._new_cut(text, words, links).inject
             case ["cut-link", node, network]:
                 links = cut_links(self.cluster, network, node)
-                return self._new_cut(line, tuple(line.command), links).inject
+                return self._new_cut(text, words, links).inject
             case ["cut-witness", node]:
                 return self._new_cut(
-                    line, ("cut-witness", node), Cut(self.cluster, (witness_path(node),))
+                    text, ("cut-witness", node), Cut(self.cluster, (witness_path(node),))
                 ).inject
             case ["drop-outbound" | "drop-inbound" as verb, node]:
                 cut = (drop_outbound if verb == "drop-outbound" else drop_inbound)(
                     self.cluster, NodeName(node)
                 )
-                return self._new_cut(line, (verb, node), cut).inject
+                return self._new_cut(text, (verb, node), cut).inject
             case ["cut" | "heal" as verb, node, "san"]:
                 return partial(self._set_san_cut, node, verb == "cut")
             case ["cut", host, other]:
                 return self._new_cut(
-                    line, (host, other), cut_between(self.cluster, host, other)
+                    text, (host, other), cut_between(self.cluster, host, other)
                 ).inject
             case ["isolate", node]:
-                return self._new_cut(line, (node,), isolate(self.cluster, NodeName(node))).inject
+                return self._new_cut(text, (node,), isolate(self.cluster, NodeName(node))).inject
             case ["heal", *names]:
                 if tuple(names) not in self._open_cuts:
                     return _noop  # the cut's trigger has not fired
                 return self._open_cuts.pop(tuple(names)).heal
-        raise ValueError(f"unknown command: {line.text}")
+        raise ValueError(f"unknown command: {text}")
 
-    def _new_cut(self, line: Line, names: tuple[str, ...], cut: Cut) -> Cut:
-        as_written = tuple(line.text.split()[-len(names) :])
+    def _new_cut(self, text: str, names: tuple[str, ...], cut: Cut) -> Cut:
+        as_written = names if is_live_command(text) else tuple(text.split()[-len(names) :])
         self._cuts[as_written] = self._open_cuts[names] = cut
         return cut
 

@@ -7,6 +7,7 @@ from lab.incidents import library
 from lab.scenarios.conditions import EventLogged
 from lab.scenarios.execution import load_script, run_simulated
 from lab.scenarios.live.lab import check_live_support, topology_for
+from lab.scenarios.simulated.preparation import prepare
 
 PAGE = Path(__file__).parents[3] / "docs/reference/incidents.md"
 each_incident = pytest.mark.parametrize("name", library.names())
@@ -32,7 +33,7 @@ def test_incident_meets_its_expectations_and_logs_the_events_that_its_text_names
 
 @each_incident
 def test_incident_has_shorter_timers_on_a_live_lab(name):
-    script = load_script(Path(name))
+    script = prepare(load_script(Path(name)))
     assert check_live_support(script) is None
     assert topology_for(script).timing.delay == script.topology.timing.delay / 5
 

@@ -88,11 +88,11 @@ def test_cluster_with_its_witness_on_the_san_is_healthy(script):
 def test_unmet_expectations_say_that_a_vm_still_waits_for_its_isolated_node():
     script = parse(
         "with personality 2016\n0 vm a on node1\n5 kill node1\n"
-        "expect a on node2\nexpect failover < 30s\nexpect restarts = 0"
+        "expect a on node2\nexpect failover < 30s\nexpect restarts = 1"
     )
 
     *_, failed, unmeasured, passed = play(SimScenarioRunner(script), "waits").expectations
 
     for result in (failed, unmeasured):
         assert re.search(r"isolated node node1.* \d+ s left", result.observed)
-    assert passed.observed == "0"
+    assert passed.observed == "1"

@@ -185,3 +185,32 @@ def test_fault_on_a_role_explains_its_victim_once_it_has_fired(victim, fired_s, 
     history = run(events=(event(1135, 10.0, node="node1"),), deeds=(fault,))
 
     assert compute_metrics(history)["false-downs"] == false_downs
+
+
+def test_lost_memory_counts_as_a_restart_although_the_vm_stays_down():
+    assert check("restarts = 0", run(LOST)).verdict is Verdict.FAIL
+
+
+def test_gap_includes_the_boot_and_failover_does_not():
+    first, second = FAILED_OVER
+
+    metrics = compute_metrics(run(first, replace(second, reports_ready=True, ready_s=20.0)))
+
+    assert metrics["gap"] == 15.0
+    assert metrics["failover"] == 6.0
+
+
+@pytest.mark.parametrize("reports_ready", [True, False])
+def test_gap_does_not_pass_if_the_end_of_the_boot_was_not_seen(reports_ready):
+    first, second = FAILED_OVER
+    history = run(first, replace(second, reports_ready=reports_ready))
+
+    assert check("gap < 100s", history).verdict is Verdict.INCONCLUSIVE
+
+
+def test_fault_with_a_lifetime_explains_nothing_after_it():
+    fault = ExecutedCommand(5.0, "fault kill node1 for=2s", ("node1",), 6.0)
+
+    (period,) = find_fault_periods(run(deeds=(fault,)))
+
+    assert period.ended_s == 8.0

@@ -39,6 +39,21 @@ def test_live_only_scenario_of_the_reference_passes(tmp_path):
     assert result["played"][0]["expected"][-1]["words"] == "db on node2"
 
 
+def test_script_by_the_clock_has_lifetimes_triggers_and_clients(tmp_path):
+    script = tmp_path / "script"
+    script.write_text(
+        "with nodes 1\n"
+        "0 run vm create db\n"
+        "0 recover\n"
+        "when db on node1: fault pause-coordinator for=300ms\n"
+        "expect client-gap < 60s\n"
+    )
+
+    result = Cli(tmp_path, "").data("play", str(script), "--fabric", "loopback", apart=True)
+
+    assert result["verdict"] == "pass"
+
+
 def test_restart_that_the_script_did_not_cause_is_reported(tmp_path):
     script = tmp_path / "script"
     script.write_text(

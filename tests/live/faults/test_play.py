@@ -51,3 +51,12 @@ def test_interrupting_a_scenario_leaves_nothing_behind(fabric: str, tmp_path: Pa
     assert cli.home.labs() == ()
     assert not cli.home.failed_logs(lab.name).exists()
     assert not (tmp_path / "verdicts.xml").exists()
+
+
+def test_scenario_without_a_vm_passes_and_says_so(tmp_path: Path) -> None:
+    script = tmp_path / "script"
+    script.write_text("with nodes 1\n1 run cluster set AddEvictDelay=1\n")
+
+    result = Cli(tmp_path, "").data("play", str(script), "--fabric", "loopback", apart=True)
+
+    assert "no VM ran" in result["played"][0]["expected"][0]["found"]

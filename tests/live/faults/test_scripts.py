@@ -13,8 +13,8 @@ from lab.net.clients.ssh import wait_for_ssh
 from lab.net.fabric.layout import Fabric
 from lab.net.netns.fabric import NetnsFabric
 from lab.scenarios.execution import run_live, run_simulated
+from lab.scenarios.judged.following import AT_END, Checkpoint
 from lab.scenarios.lab_state import LabState
-from lab.scenarios.live.runner import AT_END, Checkpoint
 from tests.live.frozen import Frozen
 from tests.live.wires import needs_rights
 from tests.support.needs import needs_linux_guest
@@ -71,7 +71,10 @@ async def test_guest_makes_no_progress_after_its_frozen_agents_lease_expires(
 ) -> None:
     with Frozen("node1", "sql01") as guest:
         name = "a-frozen-agent-loses-its-guests-before-they-start-elsewhere"
-        looks: dict[str, Checkpoint] = {"thaw node1": guest.look, AT_END: guest.look_again}
+        looks: dict[str, Checkpoint] = {
+            "heal fault pause-agent node1": guest.look,
+            AT_END: guest.look_again,
+        }
         await play(name, ANY_PORT, tmp_path, failure_logs, looks)
 
         assert (guest.outlets, guest.files_changed) == ([], [])
@@ -83,7 +86,10 @@ async def test_guest_frozen_past_its_lease_finishes_at_most_one_batch(
 ) -> None:
     with Frozen("node1", "sql01") as guest:
         name = "a-frozen-node-wakes-without-a-step"
-        looks: dict[str, Checkpoint] = {"thaw node1": guest.wake, AT_END: guest.look_again}
+        looks: dict[str, Checkpoint] = {
+            "heal fault pause node1": guest.wake,
+            AT_END: guest.look_again,
+        }
         await play(name, ANY_PORT, tmp_path, failure_logs, looks)
 
         assert (guest.outlets, guest.files_changed) == ([], [])
@@ -121,7 +127,9 @@ async def play(
     home = Home(tmp_path / "home")
     logs.append(home.failed_logs(LAB))
     simulated = run_simulated(SCENARIOS / name)
-    return (await run_live(simulated, home, fabric, checkpoints=looks, name=LAB)).end
+    result = await run_live(simulated, home, fabric, checkpoints=looks, name=LAB)
+    assert result.history is not None, result.doubt
+    return result.history.end
 
 
 LAB = "test"

@@ -21,7 +21,7 @@ def test_failover_moves_the_same_vms_and_leaves_the_same_one_down(tmp_path, fail
     simulated = run_simulated(tmp_path)
     failure_logs.append(home.failed_logs("test"))
 
-    history = asyncio.run(run_live(simulated, home, ANY_PORT, name="test"))
+    history = asyncio.run(run_live(simulated, home, ANY_PORT, name="test")).history
 
     assert (answer.stay_down, answer.moved_to) == (["sql01"], {"web01": "HV3"})
     assert history.end.running_on["web01"] == ("HV3",)

@@ -3,6 +3,7 @@ from pathlib import Path
 import pytest
 
 from lab.errors import LabError
+from lab.scenarios.execution import load_script
 from lab.scenarios.live.lab import (
     check_container_support,
     check_live_support,
@@ -12,12 +13,13 @@ from lab.scenarios.live.lab import (
 )
 from lab.scenarios.script import parse
 from lab.scenarios.script_checks import find_error
+from lab.scenarios.simulated.preparation import prepare
 
 SCRIPTS = sorted((Path(__file__).parents[3] / "scenarios").glob("*/script"))
 
 
 def test_all_scenarios_are_supported_on_live_labs() -> None:
-    scripts = {path.parent.name: parse(path.read_text(), path.parent) for path in SCRIPTS}
+    scripts = {path.parent.name: prepare(load_script(path)) for path in SCRIPTS}
 
     assert len(scripts) >= 40
     assert {name: why for name, script in scripts.items() if (why := find_error(script))} == {}

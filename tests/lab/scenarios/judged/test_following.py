@@ -1,20 +1,22 @@
 import pytest
 
 from lab.errors import LabError
+from lab.scenarios.judged.following import group_lines
+from lab.scenarios.judged.runner import OnlineChecker
 from lab.scenarios.live.observe import LabObserver
-from lab.scenarios.live.runner import group_lines
 from lab.scenarios.script import parse
 from tests.lab.checker.lines import runs
 
 
 def test_two_copies_are_an_error_only_if_they_ran_at_once() -> None:
-    observer = LabObserver(cluster=None)
+    checker = OnlineChecker()
+    observer = LabObserver(None, checker.check)
     for line in (*runs("node1", 1, 4), *runs("node2", 5, 8)):
-        observer.on_line(line)
-    observer.raise_on_overlap()
+        checker.write(line)
+    checker.check()
 
     for line in runs("node3", 6, 7):
-        observer.on_line(line)
+        checker.write(line)
 
     with pytest.raises(LabError, match=r"on node2 .* on node3"):
         observer.sample_guests()

@@ -1,4 +1,4 @@
-"""The runner that executes a script on real processes, using the simulated run as its reference.
+"""Paces a live run by the simulated run of the same script.
 
 Live timing differs from simulated timing, so lines do not run at their stated times. Before each
 line, and at the end, the runner waits until the lab reaches the state that the simulation had at
@@ -10,30 +10,31 @@ import contextlib
 import itertools
 import math
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
 
-from cli.errors import NoApi, RequestRefused
-from cli.io.client import Client
+from cli.errors import CliError, Inconclusive, NoApi, RequestRefused
 from coordinator.migration.migrate_request import MigrateVm
 from coordinator.requests import Request
 from lab.cluster import Cluster
 from lab.errors import LabError
 from lab.faults import witness_folders
+from lab.faults.active import ActiveFaults
 from lab.polling import Poll, until
-from lab.recording.background import recording_guests
-from lab.recording.clients import LiveClients
-from lab.scenarios.history import History
+from lab.scenarios.history import ExecutedCommand, History, undo_commands
+from lab.scenarios.judged.live_runs import RunPlan, full_history
+from lab.scenarios.judged.runner import ScheduleRunner
+from lab.scenarios.judged.schedule import Schedule
 from lab.scenarios.lab_state import END, LabState
-from lab.scenarios.live.faults import LiveFaults
 from lab.scenarios.live.lab import DISK_BYTES, WITNESS, guest_for, migration_options_for
-from lab.scenarios.live.observe import LabObserver
 from lab.scenarios.live.operations import send_request
 from lab.scenarios.live.speed import faster_command
-from lab.scenarios.live.triggers import TIMEOUT_S, TriggerWaiter
+from lab.scenarios.live.triggers import TIMEOUT_S, TriggerMissed, TriggerWaiter
+from lab.scenarios.metrics import PLANNED_CAUSES
 from lab.scenarios.repeats import RepeatingTriggers
 from lab.scenarios.requests import RequestContext, build_request
-from lab.scenarios.script import Line, Script
+from lab.scenarios.results import SimulatedRun
+from lab.scenarios.script import Line
 from lab.scenarios.simulated.settling import QUIET_LEASES
 from lab.topology.parts import WITNESS_KINDS as WITNESS_OF
 from lab.topology.topology import load_topology
@@ -43,7 +44,7 @@ POLL_INTERVAL_S = 0.05
 BATCH_WINDOW_S = 1.0
 """Lines at most this far apart run back to back, without waiting for a state in between."""
 
-LAST_REPLY_TIMEOUT_S = 3.0
+HIT_TIMEOUT_S = 2.0
 AT_END = "the end"
 RETRY_STATUSES = (404, 409, 503)
 """HTTP statuses to retry. The simulated cluster accepted the request, so it may just be early."""
@@ -53,51 +54,79 @@ WITNESS_KINDS = {"disk": WitnessKind.DISK, "share": WitnessKind.SHARE}
 Checkpoint = Callable[[Cluster], Awaitable[None]]
 
 
-@dataclass
-class LiveScenarioRunner:
-    """Runs one script on one live lab. Raises LabError if an expected state is not reached."""
+class FollowingPlan(RunPlan):
+    """A run that fails unless it passes through the states of the simulated one."""
 
-    script: Script
-    expected_states: Mapping[int, LabState]
-    """The simulated state before each timed line, by line index, and at `END`."""
-
-    executed: Sequence[Line]
-    """The lines in the order in which the simulation ran them."""
-
-    seed: int
-    """The seed of the simulated run."""
-
-    cluster: Cluster
-    note: Callable[[str], None] = lambda _text: None
-    """Called with each command as it runs."""
-
-    timeout_s: float = TIMEOUT_S
-    """How long the lab may take to reach an expected state."""
-
-    def __post_init__(self) -> None:
-        self.faults = LiveFaults(self.cluster, TIMEOUT_S)
-        self.observer = LabObserver(self.cluster)
-        self.triggers = TriggerWaiter(self.cluster, self.observer, self.faults)
-        self.clients = LiveClients(self.cluster)
-        self.repeats = RepeatingTriggers(self.script.lines, self.executed, self.seed)
-
-    async def run(self, checkpoints: Mapping[str, Checkpoint] | None = None) -> History:
-        """Run the script and return its history.
-
-        `checkpoints` maps the text of a command, or `AT_END`, to a callback. It is called before
+    def __init__(self, reference: SimulatedRun, checkpoints: Mapping[str, Checkpoint]) -> None:
+        """`checkpoints` maps the text of a command, or `AT_END`, to a callback. It is called before
         that command, once the lab has reached the expected state.
         """
-        lab = self.cluster.lab
-        api = Client(",".join(coordinator.api for coordinator in lab.coordinators))
-        async with contextlib.aclosing(self.clients):
-            async with recording_guests(lab, api, self.observer.on_line):
-                end = await self._run(checkpoints or {})
-            history = await self.observer.history(end, await self.clients.disruptions())
-            if self.script.needs_clients:
-                return replace(history, clients=await self.clients.waits())
-        return history
+        super().__init__(reference.seed, Schedule(()))
+        self.script = reference.script
+        self._reference = reference
+        self._checkpoints = checkpoints
+        self._end: LabState | None = None
 
-    async def _run(self, checkpoints: Mapping[str, Checkpoint]) -> LabState:
+    async def drive(self, runner: ScheduleRunner) -> None:
+        simulated = self._reference.result.history
+        runner.judged.planned_stops = {
+            (each.vm, each.kind)
+            for each in (simulated.disruptions if simulated else ())
+            if each.cause in PLANNED_CAUSES
+        }
+        runner.judged.expects_guests = bool(simulated and simulated.spans)
+        if _ends_degraded(self._reference):  # the simulated state says how it must end
+            runner.judged.must_end_healthy = False
+        await runner.judge(self._follow(runner))
+
+    async def _follow(self, runner: ScheduleRunner) -> None:
+        try:
+            self._end = await _Follower(self._reference, runner).run(self._checkpoints)
+        except (TriggerMissed, Inconclusive):
+            raise
+        except (LabError, CliError) as error:
+            runner.judged.failures.append(str(error))
+
+    async def history(self, runner: ScheduleRunner) -> History:
+        """As in the simulation, it has the events of the lab's start."""
+        history = await full_history(runner)
+        return replace(history, end=self._end or history.end)
+
+
+def _ends_degraded(reference: SimulatedRun) -> bool:
+    """Return whether the script or its topology leaves something out of service on purpose."""
+    topology = reference.script.topology
+    if topology is not None and topology.condition != type(topology.condition)():
+        return True
+    owed = set[str]()
+    for line in reference.executed:
+        command = " ".join(line.command)
+        owed.discard(command)
+        owed.update(undo_commands(command)[:1])
+    return bool(owed) or reference.script.has_command("offline")
+
+
+class _Follower:
+    """Starts each line in its simulated state. Raises LabError if the lab does not reach it."""
+
+    def __init__(self, reference: SimulatedRun, runner: ScheduleRunner) -> None:
+        self.script = reference.script
+        self.expected_states = reference.states
+        self.runner = runner
+        self.cluster = runner.cluster
+        self.observer = runner.observer
+        self.activities = runner.judged.activities
+        self.faults = runner.faults
+        self.faults.timeout_s = TIMEOUT_S
+        self.triggers = TriggerWaiter(self.cluster, self.observer, self.faults)
+        self.repeats = RepeatingTriggers(self.script.lines, reference.executed, reference.seed)
+        self.timeout_s = TIMEOUT_S
+        if self.script.topology is not None and reference.result.history is not None:
+            self.timeout_s += reference.result.history.duration_s / self.script.speed
+        self._unproven: dict[int, tuple[int, Line]] = {}
+        """The number and line of each `fault` command that must still hit something, by its id."""
+
+    async def run(self, checkpoints: Mapping[str, Checkpoint]) -> LabState:
         last_s, tried = -math.inf, 0
         for number, lines in group_lines(self.script.lines):
             when = lines[0].when
@@ -107,6 +136,7 @@ class LiveScenarioRunner:
                 async with self.triggers.at(when):
                     for line in lines:
                         await self._execute_all([line])
+                self.activities.follow_fault_list()  # the trigger may have paused the leader
                 continue
             if when - last_s > BATCH_WINDOW_S:
                 await self._run_repeats(lines[0])
@@ -114,7 +144,7 @@ class LiveScenarioRunner:
                     await self._let_react((when - max(last_s, 0)) / self.script.speed)
                 state = await self.wait_for_state(self.expected_states[number], lines[0].text)
                 if self.script.needs_clients:
-                    await self.clients.add(state.running_on)
+                    await self.runner.clients.add(state.running_on)
                 last_s = when
                 if (
                     self.triggers.newest_attempt > tried
@@ -131,17 +161,14 @@ class LiveScenarioRunner:
         end = await self.wait_for_state(self.expected_states[END], AT_END)
         if AT_END in checkpoints:
             await checkpoints[AT_END](self.cluster)
-        if self.script.needs_clients:
-            await self.clients.add(end.running_on)
-            with contextlib.suppress(LabError):  # the account shows whose outage has not ended
-                await self.clients.wait_for_replies(LAST_REPLY_TIMEOUT_S)
+        await self._require_hits(list(self._unproven))
         return end
 
     async def _let_react(self, at_most_s: float = math.inf) -> None:
         """Give the lab the time to notice a fault: the expected state may be the current one."""
         timing = load_topology(self.cluster.lab.topology_path).clocks
         async for _ in Poll(min(at_most_s, QUIET_LEASES * timing.grant_s), POLL_INTERVAL_S):
-            self.observer.raise_on_overlap()
+            self.runner.checker.check()
 
     async def _run_repeats(self, before: Line | None) -> None:
         """Run repeating lines until they have fired as often as in simulation before the line
@@ -180,12 +207,21 @@ class LiveScenarioRunner:
     # ---- commands
 
     async def _execute_all(self, lines: Sequence[Line]) -> None:
-        for line in lines:
-            self.note(line.text)
-            self.observer.record_command(line.text)
-        await asyncio.gather(*[self._execute(line) for line in lines])
+        await asyncio.gather(*map(self._execute, lines))
 
     async def _execute(self, line: Line) -> None:
+        runner = self.runner
+        short_verb = " ".join(line.command)
+        await self._require_hits(
+            [
+                fault_id
+                for fault_id, (_, fault) in self._unproven.items()
+                if short_verb in undo_commands(" ".join(fault.command))
+            ]
+        )
+        number = len(runner.commands)
+        runner.note(line.text)
+        runner.commands.append(ExecutedCommand(runner.now_s, line.text, short_verb=short_verb))
         tokens = faster_command(line.command, self.script.speed)
         newest = partial(AttemptId, self.triggers.newest_attempt)
         script = self.script
@@ -197,8 +233,27 @@ class LiveScenarioRunner:
             volumes=script.volumes,
             disk_bytes=DISK_BYTES,
         )
-        request = build_request(tokens, context)
-        await (self.faults.execute(tokens) if request is None else self._send(tokens, request))
+        if (request := build_request(tokens, context)) is not None:
+            await self.activities.send(tokens, partial(self._send, tokens, request), number)
+            if number in self.activities.ineffective:
+                raise LabError(self.activities.ineffective[number])
+            if tokens[0] == "online":  # the state does not show which nodes have the volume yet
+                await self._let_react()
+            return
+        earlier = set(self.faults.waiting)
+        await runner.execute_fault(tokens)
+        if line.translation is not None:
+            self._unproven |= dict.fromkeys(self.faults.waiting.keys() - earlier, (number, line))
+
+    async def _require_hits(self, fault_ids: Sequence[int]) -> None:
+        """The lab may be in the next state at once, so give each fault a moment to take effect."""
+        for fault_id in fault_ids:
+            number, _ = self._unproven.pop(fault_id)
+            async for _poll in Poll(HIT_TIMEOUT_S, POLL_INTERVAL_S):
+                if await ActiveFaults(self.cluster.lab).has_hit(fault_id):
+                    break
+            else:
+                self.activities.ineffective[number] = f"it hit no {self.faults.waiting[fault_id]}"
 
     def _witness_for(self, mode: QuorumMode) -> Witness | None:
         kind = WITNESS_OF.get(mode.value)
