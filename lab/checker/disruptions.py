@@ -11,7 +11,18 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import asdict, dataclass, replace
 from typing import Any, Literal
 
-from lab.checker.record import Access, Event, Guest, L, Program, Record, Span, Status, Wires
+from lab.checker.record import (
+    Access,
+    Event,
+    Guest,
+    L,
+    Program,
+    Record,
+    Settings,
+    Span,
+    Status,
+    Wires,
+)
 
 WAIT_MIN_S = 0.1
 """A shorter wait for the processor, a disk or a reply is normal operation."""
@@ -237,7 +248,10 @@ def _final_stop(record: Record, last: _CopySpan, end_s: float) -> Disruption | N
         return replace(stop, length_s=length_s) if is_stopped else None
     if any(line.at >= copy.at for line in _aliases(record, copy)):
         return None
-    may_be_saved = last.final_holds & {"operator", "suspend"}
+    is_off = any(
+        line.is_off and line.at > at_s for line in record.lines_about(copy.vm, Settings)[-1:]
+    )
+    may_be_saved = last.final_holds & {"operator", "suspend"} and not is_off
     has_moved = last.final_holds and any(
         lines[-1].does != "gone" and not lines[-1].booted for lines in record.copies[copy.vm]
     )

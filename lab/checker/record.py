@@ -394,8 +394,14 @@ class Settings(Line):
     awaits_others: bool = False
     """It may wait for a preferred owner or for other groups."""
 
+    restarts_allowed: int = 0
+    """How many failures are certainly followed by a restart."""
+
     resiliency_s: float = 0.0
     is_wanted: bool = False
+    is_off: bool = False
+    """It has neither a guest nor a saved state."""
+
     is_silent: bool = False
     """Its guest's heartbeat has stopped."""
 

@@ -52,6 +52,8 @@ class Loss:
     old: Sequence[Guest]
     since_s: float
     hosts: frozenset[str]
+    next_boot_s: float | None
+    """When the next copy began to run, if it booted."""
 
     @property
     def during(self) -> Interval:
@@ -105,7 +107,8 @@ def _find_losses(record: Record, vm: str, restarts: Sequence[Disruption]) -> Ite
             for copy in record.copies[vm]
             if "operator" in span.holds and restart.at_s <= copy[0].at <= restart.until_s
         }
-        yield Loss(restart, old, since_s, frozenset({last.node, *hosts}))
+        next_boot_s = next_s if new and new[0].booted else None
+        yield Loss(restart, old, since_s, frozenset({last.node, *hosts}), next_boot_s)
         since_s = min(last.since_s, restart.until_s)
 
 
@@ -138,7 +141,10 @@ class RestartJudge:
         for_vm = VmRequests.during(self._record, last.vm, loss.hosts, loss.during)
         requests = [each for each in self._requests if _may_apply(each, loss, for_vm)]
         is_own_exit = last.ended_by == "guest" and last.reports_ready is not None
-        is_requested = any(map(for_vm.may_lose_memory, requests))
+        is_requested = any(
+            for_vm.may_lose_memory(each) and not self._booted_in_place_of_a_revert(each, loss)
+            for each in requests
+        )
         if is_own_exit or is_requested or self._is_reached(loss, self._causes):
             return evidence_on(subject, 1, "restarts")
         doubts = itertools.chain(
@@ -151,6 +157,15 @@ class RestartJudge:
         text = f"{last.vm} lost its memory on {last.node}, which no fault or request explains"
         example = counterexample(text, last, at_s=loss.restart.at_s)
         return evidence_on(subject, 1, "restarts", [example])
+
+    def _booted_in_place_of_a_revert(self, request: Request, loss: Loss) -> bool:
+        """A revert resumes the checkpoint's memory, or leaves the VM off. It never boots it."""
+        if request.operation != "applyCheckpoint" or loss.next_boot_s is None:
+            return False
+        until_boot = (request.began_s, loss.next_boot_s)
+        if any(overlap(cause.window, until_boot) for cause in self._possible_causes):
+            return False
+        return not any(request.began_s < each.began_s < loss.next_boot_s for each in self._requests)
 
     def _is_reached(self, loss: Loss, causes: Sequence[Activity]) -> bool:
         hosts = [Dependency(loss.restart.vm, Role.HOST, node) for node in loss.hosts]

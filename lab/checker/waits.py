@@ -5,12 +5,14 @@ from dataclasses import dataclass
 
 from lab.checker.record import Event, Record, Settings
 
+RESOURCE_FAILED = 1069
+GIVEN_UP = 1254
 UNMONITORED = 1681
 WAITING = 9045
 REASONS = {
     1205: "no node can take it",
     1251: "it was pre-empted",
-    1254: "it has failed too often",
+    GIVEN_UP: "it has failed too often",
     1639: "anti-affinity forbids every node",
     UNMONITORED: "it waits for its isolated node",
     WAITING: "it waits for a volume, a node or another group",
@@ -48,6 +50,11 @@ def _expiry_s(record: Record, vm: str, wait: Event) -> float:
     settings = record.lines_about(vm, Settings)
     if not settings:
         return math.inf
+    if wait.id == GIVEN_UP:
+        before = [line for line in settings if line.at < wait.at][-1:]
+        later = [line for line in settings if line.at >= wait.at]
+        allowed = min(line.restarts_allowed for line in (*before, *later))
+        return wait.at if _failures_max(record, vm) <= allowed else math.inf
     if wait.id == UNMONITORED:
         return wait.at + max(line.resiliency_s for line in settings)
     if wait.id != WAITING or any(line.awaits_others for line in settings):
@@ -55,3 +62,10 @@ def _expiry_s(record: Record, vm: str, wait: Event) -> float:
     limit_s = wait.at + WAIT_MAX_S
     ready_s = [each.at for each in record.events(*VOLUME_EVENTS) if wait.at <= each.at <= limit_s]
     return max(ready_s, default=limit_s) + RECONNECT_S
+
+
+def _failures_max(record: Record, vm: str) -> float:
+    """Each failure before the record has raised the VM's epoch."""
+    epochs = [line.epoch for copy in record.copies.get(vm, ()) for line in copy if line.epoch]
+    logged = sum(event.id == RESOURCE_FAILED for event in record.lines_about(vm, Event))
+    return min(epochs, default=math.inf) - 1 + max(1, logged)

@@ -13,7 +13,7 @@ from lab.recording.faults import FaultRecorder, has_slow_links, layout_of
 from lab.recording.file import ChangeFilter
 from lab.recording.load import LATE_MAX_S, sample_load
 from lab.recording.requests import RequestRecorder
-from protocol.api.groups import Group
+from protocol.api.groups import Group, Resource
 from protocol.api.vms import Vm
 
 SAVE = 1
@@ -78,6 +78,7 @@ class CauseRecorder:
             aliases=(vm["guid"],),
             volumes=tuple(sorted(volumes)),
             is_wanted=vm["wish"] == "on" and not vm["paused"],
+            is_off=vm["state"] in ("Offline", "Failed") and not vm["saved"],
             is_silent=vm["guest_contact"] == "LostCommunication",
         )
         group = self._groups.get(vm["name"])
@@ -96,5 +97,11 @@ class CauseRecorder:
             starts_itself=0 not in (settings.get("Priority"), settings.get("PersistentState")),
             awaits_others=bool(group["preferred_owners"])
             or "WaitingToStart" in group["status_information"],
+            restarts_allowed=min(map(_restarts_allowed, resources)),
             resiliency_s=self._resiliency_s if period_s == CLUSTER_DEFAULT else period_s,
         )
+
+
+def _restarts_allowed(resource: Resource) -> int:
+    settings = resource["settings"]
+    return int(str(settings.get("RestartThreshold", 0))) if settings.get("RestartAction") else 0

@@ -59,6 +59,8 @@ RESTARTS = {
     "stop of an earlier guest": (restart(asked("stopVm", at=-5)), BROKEN),
     "save": (restart(asked("saveVm"), holds=("operator",)), BROKEN),
     "discarded": (restart(asked("discardState", at=54), holds=("operator",)), KEPT),
+    "revert that boots": (restart(asked("applyCheckpoint")), BROKEN),
+    "revert, then a start": (restart(asked("applyCheckpoint"), asked("startVm", at=54)), KEPT),
     "move that saves": (restart(asked("moveGroup")), BROKEN),
     "move that turns off": (restart(asked("moveGroup"), TURNS_OFF), KEPT),
     "move with a type": (restart(asked("moveGroup", "vm1", "TurnOff")), KEPT),
@@ -78,6 +80,14 @@ RESTARTS = {
 
 @pytest.mark.parametrize(("lines", "expected"), RESTARTS.values(), ids=RESTARTS)
 def test_verdict_on_a_restart(lines, expected):
+    assert verdict("I41", lines) is expected
+
+
+@pytest.mark.parametrize(("is_off", "expected"), [(True, BROKEN), (False, KEPT)])
+def test_paused_guest_that_ends_must_have_been_saved(is_off, expected):
+    paused = guest("node1", 1, 50, holds=("suspend",))
+    lines = [*OBSERVED, *paused, asked("pauseVm"), replace(SETTINGS, at=52, is_off=is_off)]
+
     assert verdict("I41", lines) is expected
 
 
@@ -114,6 +124,8 @@ OUTAGES = {
     "no quorum": (down(fault("node2", at=51, silences=True)), "unchecked"),
     "other fault": (down(fault("node2", CUTS_NODE_OFF, at=51)), "unchecked"),
     "no place": (down(logged(1205)), "unchecked"),
+    "may not restart": (down(logged(1254)), "unchecked"),
+    "given up too soon": (down(logged(1254), replace(SETTINGS, restarts_allowed=1)), "violations"),
     "fencing is over": (down(logged(9045), Event(at=61, id=9065)), "violations"),
     "unmonitored": (down(logged(1681), replace(SETTINGS, resiliency_s=240)), "unchecked"),
     "period is over": (down(logged(1681), replace(SETTINGS, resiliency_s=20)), "violations"),
