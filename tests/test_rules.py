@@ -28,6 +28,22 @@ MAY_IMPORT = {
     "hvlab": set[str](),
     "lab": {"protocol", "linux_image", "agent", "coordinator", "san", "cli", "console", "hvlab"},
 }
+WINDOWS_SIDE = ("cli/pwsh", "lab/winrm", "lab/rehearsal", "lab/whatif")
+MAY_IMPORT_WINDOWS_SIDE = (
+    "cli/commands/powershell.py",
+    "cli/io/runner.py",
+    "cli/session.py",
+    "lab/bench/cluster/whatif.py",
+    "lab/bench/shell.py",
+    "lab/chaos/campaign.py",
+    "lab/commands/inventory.py",
+    "lab/commands/verify/rehearse.py",
+    "lab/commands/verify/whatif.py",
+    "lab/containers/debian.py",
+    "lab/containers/machine_image.py",
+    "lab/deploy/doctor.py",
+    "lab/deploy/winrm.py",
+)
 PURE = {"protocol", "linux_image", "agent", "coordinator", "san", "cli"}
 # The rest of the console is a web server.
 PURE_IN_CONSOLE = ("console/model", "console/views")
@@ -157,6 +173,15 @@ def checker_imports(module: Module) -> Iterator[str]:
             name.startswith("lab.")
             and not f"{name}.".startswith(("lab.checker.", "lab.faults.impact."))
         ):
+            yield f"{module.path} must not import {name}"
+
+
+def windows_imports(module: Module) -> Iterator[str]:
+    """Labs, failure tests and benchmarks do not depend on the tools for Windows administrators."""
+    if any(map(module.path.is_relative_to, ("tests", *WINDOWS_SIDE, *MAY_IMPORT_WINDOWS_SIDE))):
+        return
+    for name in sorted(imports(module)):
+        if any(map(Path(*name.split(".")).is_relative_to, WINDOWS_SIDE)):
             yield f"{module.path} must not import {name}"
 
 
@@ -361,6 +386,7 @@ def undocumented(root: Path) -> list[str]:
 MODULE_RULES = (
     forbidden_imports,
     checker_imports,
+    windows_imports,
     build_dependent_names,
     sleeps_and_mocks,
     undeclared_imports,
@@ -422,6 +448,7 @@ INVALID_EXAMPLES: list[tuple[Rule, str, str]] = [
     (checker_imports, "lab/checker/copies.py", "import time"),
     (checker_imports, "lab/checker/copies.py", "from lab.faults import live"),
     (checker_imports, "lab/faults/impact.py", "from lab.faults import live"),
+    (windows_imports, "lab/faults/live.py", "from lab import whatif"),
     (imported_tests, "tests/test_a.py", "from tests.test_b import helper"),
     (build_dependent_names, "cli/io/shell.py", "import os\nos.memfd_create('request')"),
     (build_dependent_names, "lab/kill.py", "from signal import pidfd_send_signal"),
