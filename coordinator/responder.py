@@ -5,10 +5,13 @@ from dataclasses import dataclass, replace
 from coordinator.events import RequestId
 from coordinator.leadership.split import split_message
 from coordinator.membership.forming import FormClusterPlan, JoinNodePlan
+from coordinator.membership.pauses import ResumeNodePlan
 from coordinator.membership.views import CommitView
+from coordinator.quorum import handover
 from coordinator.quorum.reconfigure import SetQuorumPlan
 from coordinator.quorum.voters import leased_members, nodes_awaiting_vote
 from coordinator.requests import Accepted, Declined, Unknown
+from coordinator.resources.core_groups import MoveCoreGroup
 from coordinator.storage.disks import quorum_disk
 from coordinator.txn.component import Component, Subscriptions
 from coordinator.txn.context import CoreContext
@@ -19,7 +22,7 @@ from protocol.disks import DiskId
 from protocol.names import NodeName
 
 FOLLOW_UP_TIMEOUT_S = 45.0
-"""How long an answer waits for a lease, a former witness disk or a new node's vote.
+"""How long an answer waits for a lease, the witness, a former witness disk or a new node's vote.
 
 The view is committed by then, so the answer comes before the API's own timeout.
 """
@@ -32,14 +35,15 @@ interval, so that forming does not take that whole interval.
 
 @dataclass(frozen=True, slots=True)
 class _Deferred:
-    """A response that waits for the newest view, a lease, a former witness disk or a new vote."""
+    """A response that waits for the newest view, a lease, a witness or a new vote."""
 
     request: RequestId
     body: dict[str, object]
-    disks: tuple[DiskId, ...]
     deadline: float
-    added_node: NodeName | None
-    waits_for_leases: bool
+    disks: tuple[DiskId, ...] = ()
+    added_node: NodeName | None = None
+    waits_for_leases: bool = False
+    waits_for_witness: bool = False
     is_view_committed: bool = False
 
 
@@ -64,8 +68,21 @@ class Responder(Component):
                 )
             elif plan.answered_when_held and view is not None and not view.is_committed:
                 self._defer(plan, plan.request, body)
+            elif self._moves_witness(plan):
+                self._await_witness(plan.request, body)
             else:
                 self._context.answer(plan.request, Accepted(body))
+
+    def _moves_witness(self, plan: Plan) -> bool:
+        may_move_group = isinstance(plan, MoveCoreGroup | ResumeNodePlan)
+        return may_move_group and handover.is_following_group(self._context.state)
+
+    def _await_witness(self, request: RequestId, body: dict[str, object]) -> None:
+        # A script may restart the previous owner in its next line.
+        deadline = self._context.state.now + FOLLOW_UP_TIMEOUT_S
+        self._deferred_responses.append(
+            _Deferred(request, body, deadline, waits_for_witness=True, is_view_committed=True)
+        )
 
     def _defer(self, plan: Plan, request: RequestId, body: dict[str, object]) -> None:
         # A script may use the former witness in its next line, as a shared volume for example.
@@ -75,7 +92,7 @@ class Responder(Component):
         added_node = plan.body.node if isinstance(plan, JoinNodePlan) else None
         waits_for_leases = isinstance(plan, FormClusterPlan) and plan.body.waits_for_leases
         self._deferred_responses.append(
-            _Deferred(request, body, disks, deadline, added_node, waits_for_leases)
+            _Deferred(request, body, deadline, disks, added_node, waits_for_leases)
         )
 
     def early_ping_at(self) -> float:
@@ -147,6 +164,8 @@ class Responder(Component):
             return False
         if state.now >= response.deadline:
             return True
+        if response.waits_for_witness:
+            return not handover.is_following_group(state)
         if state.awaits_quorum:
             return False  # the caller's next request could not place a VM
         if response.waits_for_leases:

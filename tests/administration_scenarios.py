@@ -2,13 +2,17 @@
 
 from coordinator.membership.evicting import EvictNode
 from coordinator.membership.forming import JoinNode
+from coordinator.membership.pauses import PauseNode
 from coordinator.membership.shutdown import StartCluster, StopCluster
 from coordinator.membership.stopping import StartNode, StopNode
 from coordinator.properties import SetProperty
 from coordinator.quorum.force import ForceQuorum
 from coordinator.quorum.reconfigure import SetQuorum, SetWeight
 from coordinator.requests import Accepted
+from coordinator.resources.core_groups import CLUSTER_GROUP
 from coordinator.vms.create_request import CreateVm
+from coordinator.vms.group_operations import MoveGroup
+from lab.simulation.administrator import node_rows
 from lab.simulation.cluster import SHARE_WITNESS, WITNESS_BY_MODE, SimCluster, SimConfig
 from lab.simulation.faults.catalog import Cut
 from lab.simulation.invariants import quorum
@@ -81,7 +85,7 @@ def holder_leaves(request=StopNode, mode=QuorumMode.NODE_AND_SHARE, **options):
     return cluster
 
 
-def former_holder_is_cut_off_in_a_handover():
+def former_holder_is_cut_off_in_a_handover(request=None):
     """Node1 counts the witness's vote until its hold ends, for longer than node2's grants last."""
     cluster = lab(2, QuorumMode.DISK_ONLY, vm_on=TWO)
     cuts = [split(cluster, ["node1"], ["node2"])]
@@ -94,10 +98,46 @@ def former_holder_is_cut_off_in_a_handover():
             cuts[-1].inject()
 
     cluster.witnesses["/disk"].on_write.append(cut_off)
-    cluster.submit(StopNode(ONE))
+    cluster.submit(request or StopNode(ONE))
     cluster.run(30.0)
     for cut in cuts:
         cut.heal()
+    return start_all(cluster)
+
+
+def former_holder_is_cut_off_in_a_move():
+    return former_holder_is_cut_off_in_a_handover(MoveGroup(CLUSTER_GROUP, TWO))
+
+
+def drain(cluster, node):
+    ask(cluster, PauseNode(node, drain=True))
+    world = cluster.world
+    world.run_while(lambda: node_rows(cluster)[node]["draining"], world.now + 60.0, 0.001)
+    assert not node_rows(cluster)[node]["draining"]
+
+
+def drained_holder_is_cut_off():
+    cluster = lab(2, QuorumMode.NODE_AND_SHARE, vm_on=TWO)
+    drain(cluster, ONE)
+    cut = split(cluster, ["node1"], ["node2", "c1"])
+    quorum.check_no_guest_pauses(cluster, 30.0)
+    cut.heal()
+    return start_all(cluster)
+
+
+def successor_reaches_the_witness_after_its_removal():
+    """Node2 still has the order to take the witness, on which node1's lease now rests."""
+    cluster = lab(2, QuorumMode.NODE_AND_SHARE)
+    witness_cut = Cut(cluster, (witness_path(TWO),))
+    witness_cut.inject()
+    cluster.submit(MoveGroup(CLUSTER_GROUP, TWO))
+    cluster.run(0.2)
+    cut = split(cluster, ["node2"], ["node1", "c1"])
+    cluster.run(12.0)
+    assert not cluster.checker.is_member("node2-1")
+    witness_cut.heal()
+    quorum.check_no_guest_pauses(cluster, 30.0)
+    cut.heal()
     return start_all(cluster)
 
 

@@ -638,6 +638,20 @@ def hand_no_witness_over():
         yield
 
 
+def leave_the_witness_on_a_drained_node():
+    """Only the group moves."""
+    return instead(handover, "planned_successors", lambda _: lambda _state: [])
+
+
+def hand_the_witness_to_a_removed_node():
+    """A node follows an order to take the witness although it has missed a view since."""
+
+    def is_handed_over(self, record):
+        return record.holder in self._leaving
+
+    return instead(witness.WitnessVoter, "_is_handed_over", lambda _: is_handed_over)
+
+
 def acknowledge_at_once_after_a_handover():
     """The new holder forgets that the previous one may still count the witness's vote."""
 

@@ -47,6 +47,15 @@ PAIRS: list[tuple[Mutant, Scenario]] = [
         mutants.acknowledge_at_once_after_a_handover,
         administration.former_holder_is_cut_off_in_a_handover,
     ),
+    (
+        mutants.acknowledge_at_once_after_a_handover,
+        administration.former_holder_is_cut_off_in_a_move,
+    ),
+    (mutants.leave_the_witness_on_a_drained_node, administration.drained_holder_is_cut_off),
+    (
+        mutants.hand_the_witness_to_a_removed_node,
+        administration.successor_reaches_the_witness_after_its_removal,
+    ),
     (mutants.retire_a_held_witness, administration.holder_is_cut_off_in_a_change_of_witness),
     (mutants.retire_no_witness, administration.node_hangs_in_a_change_of_witness),
     (

@@ -357,9 +357,17 @@ class WitnessVoter:
         if self._contending is None or self._seen is None:
             return FOREVER
         record, rank_delay_s = self._seen.record, self._contending.rank * self.timing.delay_s
-        if record is None or record.holder in (NO_HOLDER, *self._leaving):
+        if record is None or record.holder == NO_HOLDER or self._is_handed_over(record):
             return self._contending.since_s + rank_delay_s
         return self._hold_expires_at_s() + rank_delay_s
+
+    def _is_handed_over(self, record: WitnessRecord) -> bool:
+        """Return whether this node may take the witness from its holder without waiting.
+
+        A node that has missed a view could not use the vote, and would only end the holder's lease.
+        """
+        is_behind = self._view is not None and not is_up_to_date(self._view, record)
+        return record.holder in self._leaving and not is_behind
 
     def _hold_expires_at_s(self) -> float:
         seen = self._seen

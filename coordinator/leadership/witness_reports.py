@@ -6,8 +6,13 @@ from coordinator.connectivity.agents import Agent
 from coordinator.leadership.hello_checks import is_witness_plausible
 from coordinator.leadership.leading import Leadership
 from coordinator.membership.evicting import EvictNodePlan
+from coordinator.membership.pauses import PauseNodePlan, ResumeNodePlan
+from coordinator.membership.stopping import ShutDownNodePlan
+from coordinator.quorum import handover
+from coordinator.resources.core_groups import EndWitnessMove, MoveCoreGroup
 from coordinator.txn.component import Component, Subscriptions
 from coordinator.txn.context import CoreContext
+from coordinator.txn.writer import Plan
 from protocol.messages import WitnessChanged, WitnessRetired
 
 
@@ -29,9 +34,21 @@ class WitnessReports(Component):
         to.message_from_any_node(WitnessChanged, self._on_witness_changed)
         to.message_from_any_node(WitnessRetired, self._on_witness_retired)
         to.commit(EvictNodePlan, self._on_evicted)
+        for kind in (MoveCoreGroup, PauseNodePlan, ResumeNodePlan, ShutDownNodePlan):
+            to.commit(kind, self._begin_handover)
 
     def tick(self) -> None:
         self._leadership.witness.tick(self._context)
+        self._end_move()
+
+    def _begin_handover(self, plan: Plan) -> None:
+        if handover.planned_successors(self._context.state):
+            self._leadership.witness.tick(self._context)
+
+    def _end_move(self) -> None:
+        cluster = self._context.state.cache.cluster
+        if cluster is not None and cluster.cluster_group.awaits_witness:
+            self._context.writer.put(EndWitnessMove())
 
     def _on_evicted(self, plan: EvictNodePlan) -> None:
         """An evicted holder stops granting at once, so the handover cannot wait for a tick."""
@@ -52,6 +69,7 @@ class WitnessReports(Component):
         agent.on_witness_status(message.witness, self._context.state.now)
         self._context.membership_dirty = True
         if self._leadership.leads:
+            self._end_move()
             self._resign_if_stale(agent)
         else:
             self._try_to_lead()

@@ -11,6 +11,7 @@ from coordinator.groups.capacity import check_accepts_vms
 from coordinator.groups.ownership import group_puts
 from coordinator.groups.placement import Candidates
 from coordinator.groups.placement_rules import Arrival, Check
+from coordinator.quorum import handover
 from coordinator.requests import Declined, Request
 from coordinator.resources import core_groups
 from coordinator.storage.vm import requirements
@@ -153,7 +154,7 @@ class ResumeNodePlan(Operation[ResumeNode]):
         is_up = state.node_state(self.body.node) is NodeState.PAUSED
         if cluster is None or not (is_wanted and is_up):
             return WriteSet()
-        moved = core_groups.with_changes(cluster, group, owner=self.body.node)
+        moved = core_groups.moved_to(state, cluster, group, self.body.node)
         return core_groups.changes(state, moved, f"node {self.body.node} was resumed with failback")
 
     def answer(self, state: CoreState) -> dict[str, object]:
@@ -183,6 +184,8 @@ class EndDrain(InternalPlan):
             return None
         if part := _move_next_idle_group(core_state, self.node, drain):
             return part
+        if handover.delays_drain(core_state, self.node):
+            return None
         owned = _groups_on(core_state, self.node)
         log_entry = entries.drain_ended(self.node, tuple(vm.name for vm in owned))
         if core_state.committed_incarnation(self.node) is None:

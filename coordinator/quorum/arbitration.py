@@ -7,7 +7,7 @@ nodes one at a time. The request grants no rights: nodes take over a held witnes
 holder's lease grants have expired.
 """
 
-from collections.abc import Iterable, Mapping, Set
+from collections.abc import Callable, Iterable, Mapping, Set
 from dataclasses import dataclass, field
 
 from coordinator.connectivity.agents import Agent
@@ -133,7 +133,12 @@ class Arbitration:
     tried: set[NodeName] = field(default_factory=set)
 
     def next_candidate(
-        self, now: float, agents: Iterable[Agent], delay_s: float, arbitration_max_s: float
+        self,
+        now: float,
+        agents: Iterable[Agent],
+        delay_s: float,
+        arbitration_max_s: float,
+        rank: Callable[[NodeName], tuple[bool, ...]] = lambda _: (),
     ) -> Agent | None:
         """Return the agent to ask now, or None if one is still trying or none is available."""
         candidates = {agent.node: agent for agent in agents}
@@ -149,7 +154,10 @@ class Arbitration:
             untried = list(candidates.values())
         if not untried:
             return None
-        best = min(untried, key=lambda agent: (_is_witness_unreachable(agent), agent.node))
+        best = min(
+            untried,
+            key=lambda agent: (_is_witness_unreachable(agent), rank(agent.node), agent.node),
+        )
         self.current_candidate, self.asked_at = best.node, now
         self.asked_on = best.link
         self.tried.add(best.node)

@@ -1,6 +1,7 @@
 """Ensures that some member holds the witness, and logs changes in its state."""
 
 from collections.abc import Iterable, Sequence, Set
+from functools import partial
 
 from coordinator.connectivity.agents import Agent
 from coordinator.connectivity.capabilities import Capability
@@ -84,7 +85,10 @@ class WitnessMonitor:
         held = holders(state, config) & responsive
         if config.witness == row.view.votes.witness:
             self._log_changes(context, config, min(held & staying or held, default=None), members)
-        if held & staying or (state.is_split and not _may_end_split(state)):
+        planned = handover.planned_successors(state)
+        if held and planned and held.isdisjoint(agent.node for agent in planned):
+            self.request_arbitration(context, planned)
+        elif held & staying or (state.is_split and not _may_end_split(state)):
             self._arbitration.reset()
         elif held:
             self.request_arbitration(context, handover.successors(state))
@@ -108,7 +112,11 @@ class WitnessMonitor:
         if config is None:
             return
         agent = self._arbitration.next_candidate(
-            state.now, agents, timing.delay_s, timing.arbitration_max_s
+            state.now,
+            agents,
+            timing.delay_s,
+            timing.arbitration_max_s,
+            rank=partial(handover.rank, state),
         )
         if agent is not None:
             can_hand_over = agent.supports(Capability.WITNESS_HANDOVER)
@@ -157,9 +165,9 @@ class WitnessMonitor:
         if current != self._held and holder is not None:
             log_entries.append(entries.witness_acquired(witness.name, holder))
         elif current is None and self._held is not None and self._held[0] == witness:
-            last = context.state.cache.nodes.get(self._held[1])
-            if last is not None and not last.stopped:  # else an operator has stopped or evicted it
-                reason = f"node {last.name} no longer holds it"
+            last = self._held[1]
+            if not _was_relieved(context.state, last):
+                reason = f"node {last} no longer holds it"
                 log_entries.append(entries.witness_failed(witness.name, reason))
         self._held = current
         unreachable = {
@@ -182,6 +190,17 @@ class WitnessMonitor:
         self._has_failed = holder is None and (is_lost or self._has_failed)
         if log_entries:
             context.writer.put(LogEvents(tuple(log_entries)))
+
+
+def _was_relieved(state: CoreState, node: NodeName) -> bool:
+    """Return whether a holder lost the witness on purpose. It may report before its successor."""
+    row = state.cache.nodes.get(node)
+    if row is None or row.stopped:
+        return True
+    agent = state.agents.by_node(node)
+    if agent is None or agent.witness is None or agent.witness.state is WitnessState.UNREACHABLE:
+        return False
+    return handover.is_drained(state, node) or handover.is_following_group(state)
 
 
 def _may_end_split(state: CoreState) -> bool:

@@ -1,7 +1,7 @@
 """The core groups: `Cluster Group` (name, address and witness) and `Available Storage` (disks).
 
 A core group has an owner that operators move and that fails over, but nothing runs for it there.
-The witness's vote stays with the node that won the arbitration, and each disk has its own owner.
+The witness follows a planned move of its group, and each disk has its own owner.
 """
 
 from dataclasses import dataclass, replace
@@ -15,6 +15,7 @@ from coordinator.events import RequestId
 from coordinator.groups.capacity import accepts_groups, check_accepts_vms
 from coordinator.networks.networks import current_networks
 from coordinator.networks.vm_addresses import client_network
+from coordinator.quorum import handover
 from coordinator.requests import Declined
 from coordinator.storage.disks import queries
 from coordinator.storage.disks.plans import MoveClusterDisk, MoveClusterDiskPlan
@@ -23,7 +24,7 @@ from coordinator.store.disk_rows import DiskRow
 from coordinator.store.group_properties import GROUP, Text, validate_settings
 from coordinator.store.rows import CLUSTER, ClusterRow
 from coordinator.txn.state import CoreState
-from coordinator.txn.writer import RequestPlan, WriteSet
+from coordinator.txn.writer import InternalPlan, RequestPlan, WriteSet
 from protocol.disks import DiskRole
 from protocol.error_codes import ErrorCode
 from protocol.names import NodeName, View, WitnessKind
@@ -99,6 +100,27 @@ def _best_other(state: CoreState, row: CoreGroupRow, owner: NodeName) -> NodeNam
     return next((n for n in nodes if n != owner and accepts_groups(state, n)), None)
 
 
+def moved_to(state: CoreState, cluster: ClusterRow, group: str, node: NodeName) -> ClusterRow:
+    """Return `cluster` after a planned move of the group, which a voting witness is to follow."""
+    row = state.cache.view
+    has_witness = group == CLUSTER_GROUP and row is not None and row.view.votes.witness_votes > 0
+    return with_changes(cluster, group, owner=node, awaits_witness=has_witness)
+
+
+@dataclass(frozen=True, slots=True)
+class EndWitnessMove(InternalPlan):
+    """Record that the witness has followed its group, so that a later takeover is not undone."""
+
+    def prepare(self, core_state: CoreState) -> WriteSet | None:
+        cluster = core_state.cache.cluster
+        if cluster is None or not cluster.cluster_group.awaits_witness:
+            return None
+        if handover.move_target(core_state) is not None:
+            return None
+        ended = with_changes(cluster, CLUSTER_GROUP, awaits_witness=False)
+        return WriteSet(puts=((CLUSTER, ended.data()),))
+
+
 def moved_off(
     state: CoreState, cluster: ClusterRow, node: NodeName, target: NodeName | None = None
 ) -> ClusterRow:
@@ -106,7 +128,7 @@ def moved_off(
     for group in NAMES:
         if _recorded_owner(state, cluster, group) == node:
             other = target or _best_other(state, row_of(cluster, group), node)
-            cluster = cluster if other is None else with_changes(cluster, group, owner=other)
+            cluster = cluster if other is None else moved_to(state, cluster, group, other)
     return cluster
 
 
@@ -130,7 +152,7 @@ def fail_over(state: CoreState, view: View) -> WriteSet:
         members = [n for n in order if n in nodes and view.incarnation_of(n) is not None]
         if members and _recorded_owner(state, cluster, group) not in members:
             owner = min(members, key=lambda node: (nodes[node].stopped, nodes[node].paused))
-            cluster = with_changes(cluster, group, owner=owner)
+            cluster = with_changes(cluster, group, owner=owner, awaits_witness=False)
     return changes(state, cluster, "its owner left the membership")
 
 
@@ -160,7 +182,7 @@ class MoveCoreGroup(RequestPlan):
             return Declined(ErrorCode.SAME_NODE, message)
         if refusal := check_accepts_vms(core_state, node):
             return refusal
-        moved = with_changes(cluster, self.group, owner=node)
+        moved = moved_to(core_state, cluster, self.group, node)
         writes = [changes(core_state, moved, "an operator moved it")]
         for row in disks:
             write = MoveClusterDiskPlan(self.request, MoveClusterDisk(row.id, node)).prepare(

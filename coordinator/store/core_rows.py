@@ -23,3 +23,6 @@ class CoreGroupRow(Record):
     preferred: tuple[NodeName, ...] = ()
     labels: SortedPairs[str] = ()
     """The default name and the present name of each resource that an operator renamed."""
+
+    awaits_witness: bool = False
+    """The group was moved on purpose, and its new owner has yet to take the witness over."""

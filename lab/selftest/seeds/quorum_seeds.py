@@ -11,7 +11,9 @@ from coordinator.properties import SetProperties
 from coordinator.quorum.force import ForceQuorum
 from coordinator.quorum.reconfigure import SetQuorum, SetWeight
 from coordinator.requests import Accepted, Request, Response
+from coordinator.resources.core_groups import CLUSTER_GROUP
 from coordinator.vms.create_request import CreateVm
+from coordinator.vms.group_operations import MoveGroup
 from lab.selftest.seeds.lasting_seeds import random_config
 from lab.selftest.seeds.runner import Profile, Report, SeedRun
 from lab.simulation.administrator import GENERATORS, node_rows
@@ -32,6 +34,7 @@ PLANNED_REQUESTS = tuple(kind for kind in REQUESTS if kind is not ForceQuorum)
 PAUSES_S = (0.01, 1.0, 4.0, 15.0, 30.0)
 """The longest times between two steps: within a commit, a heartbeat, a lease and a failover."""
 
+WITNESS_MOVE_PROBABILITY = 0.25
 PLANNED_WATCH_S = 30.0
 HELD_WATCH_S = 60.0
 RESILIENCY_S = 20
@@ -56,6 +59,7 @@ class QuorumRun(SeedRun[Accepts]):
         config = random_config(seed)
         super().__init__(seed, replace(config, timing=replace(config.timing, grace_s=20.0)))
         self._random = self.cluster.world.stream("administrator")
+        self._move_random = self.cluster.world.stream("witness moves")
         self._views = quorum.ViewChecker(self.cluster)
         self._faults: list[Fault] = []
         self._accepted = Accepts()
@@ -69,10 +73,12 @@ class QuorumRun(SeedRun[Accepts]):
             cluster.submit(CreateVm(VmName(f"vm-{node}"), wave_vm(2), node, start=True))
         cluster.run(15.0)
         for _ in range(random.randint(0, 3)):
+            self._maybe_move_witness()
             self._request(PLANNED_REQUESTS)
             quorum.check_no_guest_pauses(cluster, PLANNED_WATCH_S)
         steps = (self._request, self._inject_fault, self._heal_one, self._power_cycle)
         for step in random.choices(steps, weights=(8, 5, 1, 1), k=random.randint(2, 7)):
+            self._maybe_move_witness()
             step()
             self._pause()
         cluster.log("# the faults stay as they are")
@@ -104,6 +110,16 @@ class QuorumRun(SeedRun[Accepts]):
 
     def _pause(self) -> None:
         self.cluster.run(self._random.choice(PAUSES_S) * self._random.uniform(0.5, 1.0))
+
+    def _maybe_move_witness(self) -> None:
+        """Begin a move of Cluster Group, so that the next step meets the witness's handover."""
+        cluster = self.cluster
+        random = self._move_random
+        if random.random() < WITNESS_MOVE_PROBABILITY:
+            request = MoveGroup(VmName(CLUSTER_GROUP), random.choice(sorted(cluster.machines)))
+            cluster.log(f"# {request}")
+            cluster.submit(request)
+            cluster.run(random.choice(PAUSES_S[:3]) * random.random())
 
     def _request(self, kinds: Sequence[type[Request]] = REQUESTS) -> None:
         cluster = self.cluster
