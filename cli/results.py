@@ -1,8 +1,10 @@
 """Reports the result of an operation, and names the VMs whose memory was given up during it."""
 
-from collections.abc import AsyncIterator, Callable, Collection, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
+from functools import partial
+from typing import Any
 
 from cli.errors import EXIT_OK, CliError, RequestRefused, error_json
 from cli.session import Data, Renderables, Session
@@ -30,6 +32,29 @@ def show_result(
     return EXIT_OK if error is None else error.exit_code
 
 
+async def read_given_up(
+    get: Callable[..., Awaitable[Any]], after: int | None, filters: Mapping[str, str]
+) -> list[Data]:
+    """Return a row for each VM that gave up memory since event `after`. A loss hides a discard."""
+    rows_by_vm: dict[str, Data] = {}
+    while after is not None:
+        events = await get("/log", after=after, limit=PAGE_EVENTS, **filters)
+        for event in events:
+            vm = event.get("vm")
+            outcome = event.get("memory")
+            if outcome and (vm not in rows_by_vm or outcome == "lost"):
+                rows_by_vm[vm] = {"vm": vm, "memory": outcome, "reason": event["text"]}
+        after = events[-1]["index"] if len(events) == PAGE_EVENTS else None
+    return [rows_by_vm[vm] for vm in sorted(rows_by_vm)]
+
+
+def loss_error(rows: list[Data]) -> OperationFailed | None:
+    """Return the error of an operation that has lost memory, rather than discarded it."""
+    if not any(row["memory"] == "lost" for row in rows):
+        return None
+    return OperationFailed("memory-lost", " ".join(describe_given_up(rows)))
+
+
 @dataclass
 class MemoryWatch:
     """Finds the events after index `after` in which the cluster gave up a guest's memory."""
@@ -43,19 +68,9 @@ class MemoryWatch:
     """If set, other VMs are ignored."""
 
     async def given_up(self) -> list[Data]:
-        """Return one row for each VM. A loss takes precedence over a discard."""
-        rows_by_vm: dict[str, Data] = {}
-        after = self.after
-        while after is not None:
-            query = {"after": after, "limit": PAGE_EVENTS, **self.filters}
-            events = await get_after_request(self.session, "/log", **query)
-            for event in events:
-                vm, outcome = event.get("vm"), event.get("memory")
-                is_new = vm not in rows_by_vm or outcome == "lost"
-                if outcome and is_new and (self.vms is None or vm in self.vms):
-                    rows_by_vm[vm] = {"vm": vm, "memory": outcome, "reason": event["text"]}
-            after = events[-1]["index"] if len(events) == PAGE_EVENTS else None
-        return [rows_by_vm[vm] for vm in sorted(rows_by_vm)]
+        get = partial(get_after_request, self.session)
+        rows = await read_given_up(get, self.after, self.filters)
+        return [row for row in rows if self.vms is None or row["vm"] in self.vms]
 
     async def show(
         self,
@@ -67,11 +82,11 @@ class MemoryWatch:
         rows = await self.given_up()
         if not rows:
             return show_result(self.session, data, render, error)
-        lines = _describe(rows)
+        lines = describe_given_up(rows)
         if error is not None:
             _append(error, lines)
-        elif any(row["memory"] == "lost" for row in rows):
-            error = OperationFailed("memory-lost", " ".join(lines))
+        else:
+            error = loss_error(rows)
         data = {**data, "memory_given_up": rows}
         return show_result(self.session, data, lambda: [*render(), *lines], error)
 
@@ -91,11 +106,11 @@ async def watch_memory(
     except CliError as error:
         if error.exit_code == CliError.exit_code and not isinstance(error, RequestRefused):
             with suppress(CliError):
-                _append(error, _describe(await watch.given_up()))
+                _append(error, describe_given_up(await watch.given_up()))
         raise
 
 
-def _describe(rows: list[Data]) -> list[str]:
+def describe_given_up(rows: list[Data]) -> list[str]:
     lines = [row["reason"] for row in rows if row["memory"] == "lost"]
     for outcome in ("lost", "discarded"):
         if names := [row["vm"] for row in rows if row["memory"] == outcome]:

@@ -43,6 +43,7 @@ import coordinator.vms.group_operations
 import coordinator.vms.host_settings
 import coordinator.vms.lifecycle
 import coordinator.vms.live_changes
+import coordinator.vms.node_shutdown
 import coordinator.vms.power
 import coordinator.vms.reconfigure
 import coordinator.vms.saving
@@ -66,6 +67,7 @@ from coordinator.txn.writer import Plan, RequestPlan
 from coordinator.validation.reservations import ClearReservation
 from coordinator.validation.runner import CancelValidation, ValidateNodes
 from coordinator.vms.group_operations import MoveGroup, SetGroup, StartGroup, hashable
+from coordinator.vms.node_shutdown import StopNodeVms
 from coordinator.vms.roles import AddRole, RemoveRole, SetVmRole
 from coordinator.vms.saving import StopGroup
 from coordinator.vms.transfers import CancelTransfer, EndTransfer
@@ -121,6 +123,12 @@ def check_running(state: CoreState, body: Request) -> Declined | None:
         return None
     starts = isinstance(body, StartCluster | StopCluster | StartNode)
     on_nodes = isinstance(
-        body, SetInstallation | ClearNode | ClearReservation | ValidateNodes | CancelValidation
+        body,
+        SetInstallation
+        | ClearNode
+        | ClearReservation
+        | ValidateNodes
+        | CancelValidation
+        | StopNodeVms,
     )
     return None if starts or on_nodes else Declined(ErrorCode.CLUSTER_STOPPED, STOPPED_MESSAGE)

@@ -80,11 +80,10 @@ def free_bytes(state: CoreState, node: NodeName) -> int:
 def accepts_groups(state: CoreState, node: NodeName) -> bool:
     """Return whether the node is Up and connected, has a lease, and may own VMs."""
     agent = state.agents.by_node(node)
-    row = state.cache.nodes.get(node)
     return (
         agent is not None
         and agent.welcomed
-        and (row is None or not row.stopped)
+        and not state.stops_its_vms(node)
         and state.node_state(node) is NodeState.UP
         and state.may_own(node, agent.incarnation)
         and not (state.awaits_quorum or state.lacks_lease(agent))
@@ -93,6 +92,8 @@ def accepts_groups(state: CoreState, node: NodeName) -> bool:
 
 def unavailable_reason(state: CoreState, node: NodeName) -> str:
     """Return why a node that is Up accepts no groups."""
+    if state.is_powering_off(node):
+        return "is shutting down"
     agent = state.agents.by_node(node)
     if agent is not None and (state.awaits_quorum or state.lacks_lease(agent)):
         return "has no lease"

@@ -23,5 +23,5 @@ def must_stop(state: CoreState, vm: VmRow) -> bool:
     """Return whether the VM must stop on its node: the VM is off or moved, or its service stops."""
     if not vm.on or vm.checkpoints.keeps_off or is_stopped_with_cluster(state, vm):
         return True
-    group, node = state.cache.groups.get(vm.name), state.cache.nodes.get(vm.owner)
-    return (group is not None and group.move_to is not None) or (node is not None and node.stopped)
+    group = state.cache.groups.get(vm.name)
+    return (group is not None and group.move_to is not None) or state.stops_its_vms(vm.owner)

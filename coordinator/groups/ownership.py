@@ -309,6 +309,10 @@ Placed = tuple[VmRow, Puts, list[LogEntry]]
 
 def _start_or_wait(state: CoreState, vm: VmRow, remark: str = "") -> Placed:
     """Assign the VM to a node, make room for it, or record why it waits."""
+    if leaving := min(filter(state.is_powering_off, state.cache.nodes), default=None):
+        # Another node would resume it, and then lose its memory together with the quorum.
+        reason = f"node {leaving} is shutting down (`hvlab node start {leaving}` cancels that)"
+        return _wait(state, vm, reason, status=None, kind=WaitKind.NORMAL)
     group = state.cache.group(vm.name)
     is_moved = group.move_to is not None and vm.reservation is not Reservation.PREEMPTED
     if not is_moved and (reason := start_order.obstacle(state, vm)):

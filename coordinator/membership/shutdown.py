@@ -124,9 +124,9 @@ def _start_up(
 
 def _node_puts(state: CoreState, running: set[NodeName]) -> list[tuple[str, dict[str, object]]]:
     return [
-        (node_key(name), replace(row, stopped=name not in running).data())
+        (node_key(name), replace(row, stopped=name not in running, powering_off=None).data())
         for name, row in sorted(state.cache.nodes.items())
-        if row.stopped == (name in running)
+        if row.stopped == (name in running) or state.is_powering_off(name)
     ]
 
 

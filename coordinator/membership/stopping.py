@@ -202,10 +202,10 @@ class StartNodePlan(Operation[StartNode]):
             )
         if row.is_quarantined:
             return self._start_quarantined(row)
-        if not row.stopped:
+        if not core_state.stops_its_vms(row.name):
             message = f"Node {self.body.node} is not stopped: there is nothing to start."
             return Declined(ErrorCode.NODE_NOT_STOPPED, message)
-        started = replace(row, stopped=False)
+        started = replace(row, stopped=False, powering_off=None)
         log_entry = entries.node_started(self.body.node)
         return WriteSet(
             puts=((node_key(self.body.node), started.data()),), log_entries=(log_entry,)

@@ -232,6 +232,9 @@ class NodeRow(Record):
     is_unread: bool = False
     """The node's drive has not been listed since the node rejoined, or since a restore."""
 
+    powering_off: Incarnation | None = None
+    """The incarnation that stops its VMs for a shutdown, but stays a member to the end."""
+
     @property
     def is_quarantined(self) -> bool:
         return self.quarantined_until is not None

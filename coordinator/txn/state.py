@@ -209,6 +209,16 @@ class CoreState:
             and self.committed_incarnation(node) == incarnation
         )
 
+    def is_powering_off(self, node: NodeName) -> bool:
+        """Return whether the node is shutting down without leaving the membership first."""
+        row = self.cache.nodes.get(node)
+        return row is not None and self.in_committed_view(node, row.powering_off)
+
+    def stops_its_vms(self, node: NodeName) -> bool:
+        """Return whether an operator has stopped the node's cluster service, or shuts it down."""
+        row = self.cache.nodes.get(node)
+        return row is not None and (row.stopped or self.in_committed_view(node, row.powering_off))
+
     def may_own(self, node: NodeName, incarnation: Incarnation) -> bool:
         """Return whether this incarnation may own VMs: it is in the committed and newest views."""
         row = self.cache.view

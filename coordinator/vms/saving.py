@@ -178,7 +178,7 @@ class RecordSaveFailure(InternalPlan):
 def _must_go_offline(state: CoreState, vm: VmRow) -> bool:
     """Return whether an operator stops the VM's node, cluster or disk, or drains it by force."""
     node = state.cache.nodes.get(vm.owner)
-    if node is not None and node.stopped:
+    if state.stops_its_vms(vm.owner):
         return True
     if node is not None and node.draining and node.drain and node.drain.force and not vm.on:
         return True  # one that is on was only to be moved, and can still be live migrated

@@ -45,9 +45,9 @@ class Worklist:
         return set(unsettled)
 
     def _has_changed(self, state: CoreState, node: NodeName) -> bool:
-        incarnation, row = state.committed_incarnation(node), state.cache.nodes.get(node)
+        incarnation = state.committed_incarnation(node)
         agent = state.agents.by_incarnation(node, incarnation)
-        facts = incarnation, row is not None and row.stopped
+        facts = incarnation, state.stops_its_vms(node)
         last_agent, last_facts = self._nodes.get(node, (None, None))
         self._nodes[node] = agent, facts
         return agent is not last_agent or facts != last_facts

@@ -15,6 +15,7 @@ import typer
 from cli.docker_commands import ManualFault, compose_command
 from cli.errors import CliError, error_json
 from cli.io.runner import run
+from cli.results import describe_given_up, loss_error
 from cli.session import Json, examples
 from lab.commands.fault_adding import wait_for_recovery
 from lab.commands.labs import (
@@ -76,8 +77,9 @@ def power(
     """Restart a node, shut it down or start it, as Restart-Computer and Stop-Computer do.
 
     A shutdown first stops the node's cluster service, which moves its groups away: with
-    DrainOnShutdown, by live migration. For a power failure, use hvlab fault kill. show says
-    since when the node has been on.
+    DrainOnShutdown, by live migration. A node that the quorum needs saves its VMs instead, as their
+    OfflineAction says. The command fails if a VM's memory is lost. For a power failure, use hvlab
+    fault kill. show says since when the node has been on.
     """
     if project := unreachable_compose_project():
         verb = {Operation.OFF: "stop", Operation.ON: "start"}.get(operation, "restart")
@@ -91,6 +93,7 @@ def power(
         raise LabError(f"{node} is already {'on' if operation is Operation.ON else 'off'}")
     from lab.faults.power import NodePower  # deferred: slow to import
 
+    button = NodePower(record, node)
     # With a delay, the caller may be a command on that node, whose client must get its reply.
     pending = list(record.pending_replies_path(node).glob("*")) if delay_s else []
 
@@ -99,7 +102,6 @@ def power(
             if not any(map(Path.exists, pending)):
                 break
         await asyncio.sleep(delay_s)
-        button = NodePower(record, node)
         if operation is Operation.RESTART:
             await button.restart(report_boot if late_service else None)
         elif operation is Operation.OFF:
@@ -116,12 +118,25 @@ def power(
         with contextlib.suppress(OSError):
             report(done=False)
 
-    def report(done: bool) -> None:
+    def report(done: bool, error: CliError | None = None) -> None:
+        stranded = button.left_without_quorum if operation is Operation.OFF else []
         if as_json:
-            print_json({"power": operation, "node": node, "lab": record.name, "done": done})
+            data = {"power": operation, "node": node, "lab": record.name, "done": done}
+            if button.memory_given_up:
+                data["memory_given_up"] = button.memory_given_up
+            if stranded:
+                data["left_without_quorum"] = stranded
+            print_json(data if error is None else data | error_json(error))
             sys.stdout.flush()
         elif done:
             typer.echo(f"{node} {RESULTS[operation]}.")
+            for line in describe_given_up(button.memory_given_up):
+                typer.echo(line)
+            if stranded:
+                typer.echo(
+                    f"The cluster has lost quorum. The memory of {', '.join(stranded)} is lost "
+                    f"unless it returns within QuorumGraceTime: run hvlab power on {node}."
+                )
 
     with contextlib.ExitStack() as claim, contextlib.ExitStack() as locks:
         if not claim.enter_context(locked(record.state_dir / f"power-{node}.lock", wait=False)):
@@ -131,7 +146,10 @@ def power(
             run(operate())
             if operation is not Operation.OFF:
                 run(wait_for_recovery(record, f"{node} {RESULTS[operation]}"))
-            report(done=True)
+            error = loss_error(button.memory_given_up)
+            report(done=True, error=error)
+            if error is not None:
+                raise typer.Exit(error.exit_code)
             return
         if not _detach(record, keeps_stdout=as_json):
             return

@@ -10,6 +10,8 @@ from typing import Any
 from cli.errors import CliError, RequestRefused
 from cli.io.client import Client
 from cli.paths import path
+from cli.results import read_given_up
+from cli.session import Data
 from lab.errors import LabError
 from lab.faults.breakpoints import BOOT
 from lab.faults.fabric_ops import operations_for
@@ -60,6 +62,13 @@ def _is_settled(quorum: dict[str, Any]) -> bool:
     return not quorum["pending"] and not is_being_taken
 
 
+def _has_unsaved_memory(vm: Data) -> bool:
+    """A VM that is pending may be paused for lack of a lease, or may have no node yet."""
+    if vm["saved"] or vm["state"] in ("Offline", "Failed"):
+        return False
+    return vm["state"] != "OnlinePending" or vm.get("uptime_s") is not None
+
+
 class NodePower:
     """The power operations of one node."""
 
@@ -68,15 +77,21 @@ class NodePower:
         self.lab = Client(
             ",".join(coordinator.api for coordinator in record.coordinators) or record.api
         )
+        self.memory_given_up: list[Data] = []
+        """After a shutdown: the node's VMs that were neither moved, saved nor shut down."""
+
+        self.left_without_quorum: list[str] = []
+        """After a shutdown that the quorum does not survive: the VMs that run on other nodes."""
 
     async def shut_down(self) -> None:
         """Stop the cluster service, which moves the node's groups away, and end its processes.
 
-        If the cluster refuses, as it does to keep its quorum, the node goes down all the same.
+        If the cluster refuses, as it does to keep its quorum, the node stops its VMs where they
+        are, and goes down all the same.
         """
         with contextlib.suppress(CliError):
             if cluster := await self._cluster():
-                await self._stop_service(cluster)
+                await self._vacate(cluster)
         await operations_for(self.record)["kill"](self.record, self.node, False)
         await self._start_service()  # it starts with the node, however that is started
 
@@ -156,6 +171,34 @@ class NodePower:
             if any(node["name"] == self.node for node in row["nodes"]):
                 return self.lab.for_cluster(row["name"])
         return None
+
+    async def _vacate(self, cluster: Client) -> None:
+        """Get the VMs off the node, and note those whose memory is not kept."""
+        newest = await cluster.get("/log", limit=1)
+        ends_quorum = False
+        try:
+            await self._stop_service(cluster)
+        except CliError as error:
+            code = error.code if isinstance(error, RequestRefused) else None
+            ends_quorum = code == ErrorCode.QUORUM_WOULD_BE_LOST
+            if ends_quorum or code == ErrorCode.CLUSTER_STOPPED:
+                await self._stop_vms(cluster)
+        for vm in filter(_has_unsaved_memory, await cluster.get("/vms")):
+            if vm["node"] == self.node:
+                reason = f"The cluster could not stop VM {vm['name']} before {self.node} went down."
+                self.memory_given_up.append({"vm": vm["name"], "memory": "lost", "reason": reason})
+            elif ends_quorum:
+                self.left_without_quorum.append(vm["name"])
+        after = newest[-1]["index"] if newest else 0
+        logged = await read_given_up(cluster.get, after, {"node": self.node})
+        named = {row["vm"] for row in self.memory_given_up}
+        self.memory_given_up += [row for row in logged if row["vm"] not in named]
+
+    async def _stop_vms(self, cluster: Client) -> None:
+        with contextlib.suppress(CliError):  # the quorum is gone, or the coordinator is too old
+            async for _ in Poll(SERVICE_STOP_TIMEOUT_S, POLL_INTERVAL_S):
+                if not (await cluster.post(path("nodes", self.node, "stop-vms")))["remaining"]:
+                    break
 
     async def _stop_service(self, cluster: Client) -> None:
         where = path("nodes", self.node)

@@ -20,6 +20,7 @@ from coordinator.membership.io.schemas import (
     PropertiesBody,
     Property,
     ResumeBody,
+    VmsStopping,
 )
 from coordinator.membership.pauses import PauseNode, ResumeNode
 from coordinator.membership.removing import RemoveCluster
@@ -34,6 +35,7 @@ from coordinator.status.io.list_schemas import NodesQuery
 from coordinator.status.io.listing import list_nodes
 from coordinator.status.io.schemas import Status
 from coordinator.status.snapshot import StatusSnapshot
+from coordinator.vms.node_shutdown import StopNodeVms
 from protocol.api.nodes import Node
 from protocol.names import NodeName, Timing
 from protocol.windows.personalities import Feature, Personality
@@ -166,6 +168,11 @@ class ClusterHandlers:
     async def shut_down_node(self, call: Call) -> Reply:
         """Stop a node's cluster service as a shutdown does: with DrainOnShutdown, after a drain."""
         return await self._change_node(call.path_params, ShutDownNode(_node(call.path_params)))
+
+    @route("POST", "/nodes/{node}/stop-vms", VmsStopping, ACCEPTED)
+    async def stop_node_vms(self, call: Call) -> Reply:
+        """Stop the VMs of a node that shuts down, but that the quorum needs to the end."""
+        return await self._core.ask(StopNodeVms(_node(call.path_params)), ACCEPTED)
 
     @route("POST", "/nodes/{node}/start", NodeNamed, ACCEPTED, body=StartBody)
     async def start_node(self, call: Call) -> Reply:

@@ -121,6 +121,11 @@ class NodeNamed(Answered):
     warnings: list[str] = Field([], description="of a start: what it did not achieve")
 
 
+class VmsStopping(Answered):
+    node: str
+    remaining: list[str] = Field(description="the VMs still on any node that is shutting down")
+
+
 class Cleared(Answered):
     node: str
     cleared: bool = Field(description="false if the node had no cluster configuration")

@@ -296,7 +296,7 @@ def check_source(state: CoreState, vm: VmRow) -> Declined | None:
     owner = state.agents.by_incarnation(vm.owner, vm.owner_incarnation)
     if owner is None or not state.may_own(vm.owner, owner.incarnation):
         return source_unreachable(vm)
-    if state.cache.nodes[vm.owner].stopped:
+    if state.stops_its_vms(vm.owner):
         # The abort of a migration raises the VM's epoch, which would outdate the save under way.
         message = f"VM {vm.name} is leaving node {vm.owner}, which is stopping: wait for that."
         return Declined(ErrorCode.VM_PENDING, message)

@@ -2,7 +2,9 @@
 
 import asyncio
 
-from hvlab import Lab
+import pytest
+
+from hvlab import Failed, Lab
 from lab.faults.power import VOTE_CHANGE_TIMEOUT_S
 
 TOPOLOGY = """
@@ -66,6 +68,25 @@ async def test_shutdown_does_not_wait_for_the_witness_of_a_stopped_cluster(tmp_p
 
         async with asyncio.timeout(VOTE_CHANGE_TIMEOUT_S / 2):
             assert (await lab.run("power", "off", "node1"))["done"]
+
+
+async def test_node_that_the_quorum_needs_saves_its_vm_and_the_next_reports_its_loss(
+    tmp_path, monkeypatch
+):
+    monkeypatch.setenv("HVLAB_HOME", str(tmp_path))
+    async with Lab(topology=TOPOLOGY.replace(", node3: {}", "")) as lab:
+        await lab.create_vm("db", "4MiB", node="node1")
+        await lab.create_vm("web", "4MiB", node="node2")
+
+        result = await lab.run("power", "off", "node1")
+
+        assert "memory_given_up" not in result
+        assert result["left_without_quorum"] == ["web"]
+        assert (await lab.run("vm", "show", "db"))["saved"]
+        await lab.expect(lambda now: not now.has_quorum)
+        with pytest.raises(Failed, match="web") as failure:
+            await lab.run("power", "off", "node2")
+        assert failure.value.code == "memory-lost"
 
 
 async def is_changing(lab):
