@@ -70,6 +70,9 @@ class CoordinatorConfig:
     strict: bool = False
     """Whether the lab is strict, and so each cluster that is formed in it."""
 
+    files_take_space: bool = True
+    """False in the simulation, whose volumes never fill up. No room is reserved on them."""
+
     logical_processors: int = 0
     """How many logical processors a node has that states none. 0 sets no limit."""
 

@@ -106,7 +106,7 @@ class Candidates:
 
     def accepts(self, node: NodeName) -> bool:
         if self._counts_memory and self.need.lacking_bytes(node) > 0:
-            return False  # the last rule first: in a full cluster, this saves trying the others
+            return False  # a late rule first: in a full cluster, this saves trying the others
         return next(self.rejections(node), None) is None
 
     def check(self, node: NodeName) -> Declined | None:

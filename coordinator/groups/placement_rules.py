@@ -17,6 +17,7 @@ from coordinator.networks.networks import migration_networks
 from coordinator.requests import Declined
 from coordinator.storage.disks import queries
 from coordinator.storage.vm import files, requirements
+from coordinator.storage.volumes import reserve
 from coordinator.store.disk_rows import DiskRow
 from coordinator.store.group_rows import GroupRow
 from coordinator.store.rows import VmRow
@@ -178,11 +179,10 @@ def is_in_service(need: Need, node: NodeName) -> Obstacle | None:
 
 def _keeps_its_groups(state: CoreState, node: NodeName) -> bool:
     """Return whether the node may restart its own groups. It may be paused, but not stopping."""
-    row = state.cache.nodes.get(node)
     agent = state.agents.by_node(node)
-    if row is None or agent is None:
+    if node not in state.cache.nodes or agent is None or state.stops_its_vms(node):
         return False
-    return not row.stopped and agent.welcomed and state.may_own(node, agent.incarnation)
+    return agent.welcomed and state.may_own(node, agent.incarnation)
 
 
 def allows_migrations(need: Need, node: NodeName) -> Obstacle | None:
@@ -417,6 +417,30 @@ def _reaches_new_disk(need: Need, node: NodeName, disk: DiskRow) -> Obstacle | N
     return Obstacle(refusal, f"cannot reach {disk.name}", "check the storage paths")
 
 
+def has_room_to_save(need: Need, node: NodeName) -> Obstacle | None:
+    state = need.state
+    vm = need.vm
+    needed = reserve.start_bytes(state, vm)
+    if not needed or (need.arrival is Arrival.NEW and not vm.on):
+        return None
+    row = need.disk or queries.volume_row(state, vm.spec.home)
+    if row is None:
+        return None
+    free = row.size_bytes if need.disk else reserve.known_free_bytes(state, row)
+    if free is None or needed <= free:
+        return None
+    place = row.volume or row.name
+    remedy = "free up space, use a larger volume or give the VM less memory"
+    if state.cache.supports(Feature.OPTIONAL_SAVE_RESERVE):
+        remedy += ", or set its stop_action to ShutDown"
+    message = (
+        f"{place} has {format_size(free)} free, but VM {vm.name} needs {format_size(needed)}, "
+        f"which includes the room to save its memory: {remedy}."
+    )
+    reason = f"lacks {format_size(needed)} on {place}, which includes the room to save it"
+    return Obstacle(Declined(ErrorCode.NO_SPACE, message), reason, remedy)
+
+
 def has_memory(need: Need, node: NodeName) -> Obstacle | None:
     lacking = need.lacking_bytes(node)
     if lacking <= 0:
@@ -461,10 +485,12 @@ RULES: tuple[Rule, ...] = (
     # A creation checks its volumes when it chooses them. A running VM has its files open already.
     Rule(has_usable_volumes, skips={Arrival.NEW, Arrival.LIVE, Arrival.STRANDED}),
     Rule(reaches_its_files),
-    # Memory is last, so that it is blamed only where more of it would help.
+    # Memory is late, so that it is blamed only where more of it would help.
     Rule(has_memory, skips=frozenset()),
+    # A VM that is too large for both its node and its volume is refused for its memory.
+    Rule(has_room_to_save, skips=frozenset(Arrival) - {Arrival.NEW, Arrival.START}),
 )
 """A named node is refused for the first rule that it breaks."""
 
-ON_FILES = frozenset({may_leave_its_node, has_usable_volumes, reaches_its_files})
+ON_FILES = frozenset({may_leave_its_node, has_usable_volumes, reaches_its_files, has_room_to_save})
 """The rules to ignore for a VM whose files would move with it to a place that is not known."""

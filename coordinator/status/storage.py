@@ -8,6 +8,7 @@ from coordinator.status import disk_io
 from coordinator.storage.disks import fencing, offline, queries
 from coordinator.storage.vm import delete_cleanup, usage, vhds
 from coordinator.storage.vm.moves import waits_for_slot
+from coordinator.storage.volumes import reserve
 from coordinator.storage.volumes.settings import volumes_root
 from coordinator.store import ids
 from coordinator.store.disk_rows import DiskRow, DiskState
@@ -194,7 +195,7 @@ def _volume(state: CoreState, row: DiskRow) -> Data:
         "disk_id": row.id,
         "epoch": row.epoch,
         "size_bytes": at_owner.size_bytes if at_owner else row.size_bytes,
-        "free_bytes": at_owner.free_bytes if at_owner else None,
+        "free_bytes": reserve.free_bytes(state, row, at_owner) if at_owner else None,
         "redirected": row.redirected,
         "maintenance": row.maintenance,
         "vms": list(queries.users_of(state, row.volume)),

@@ -75,6 +75,7 @@ class CoordinatorProcess:
             networks=self.cluster.network_configs(),
             wall_offset_s=coordinator.clock.wall_offset_s + coordinator.wall_step_s,
             strict=self.cluster.config.strict,
+            files_take_space=False,
         )
         self.core = CoordinatorCore(config, coordinator.clock.now)
         self._links: dict[LinkId, tuple[Link, LinkEnd]] = {}

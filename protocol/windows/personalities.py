@@ -168,6 +168,8 @@ class Feature(enum.Enum):
     DEFAULT_MEMORY_1_GIB = "2016", "1 GiB of memory for a new VM", ONLY_STRICT
     DEFAULT_PRODUCTION_CHECKPOINTS = "2016", "production checkpoints for a new VM", ONLY_STRICT
     RESOURCE_POLICY = "2008r2", "showing the policy of disks and core resources", ONLY_STRICT
+    SAVE_RESERVE = "2008r2", "reserving the room to save a running VM", ONLY_STRICT
+    OPTIONAL_SAVE_RESERVE = "2012", "reserving that room only for the stop action Save", ONLY_STRICT
     VMCX_FILES = "2016", "configuration files that end in .vmcx", ONLY_STRICT
 
     def __init__(self, since: str, label: str, is_only_strict: bool = False) -> None:

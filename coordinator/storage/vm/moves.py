@@ -16,6 +16,7 @@ from coordinator.events import RequestId
 from coordinator.requests import Declined, Request
 from coordinator.storage.disks import queries
 from coordinator.storage.vm import files, local_files, move_cleanup, requirements, vhds
+from coordinator.storage.volumes import reserve
 from coordinator.store.disk_rows import DiskRow
 from coordinator.store.move_rows import StorageMove
 from coordinator.store.rows import VIEW, VmRow, vm_key
@@ -245,6 +246,8 @@ def _check_target(state: CoreState, vm: VmRow, row: DiskRow, spec: VmSpec) -> De
         )
         return Declined(ErrorCode.FILE_EXISTS, message)
     saved_bytes = expected_memory_bytes(vm.spec) if vm.spec.saved else 0
+    if reserve.is_held(vm) and vm.spec.home != row.volume:
+        saved_bytes += reserve.needed_bytes(state, vm)
     sizes = [saved_bytes, *map(initial_bytes, spec.disks)]
     return files.check_volumes(state, vm.name, spec, start=False) or vhds.check_space(
         state, row, sizes, f"VM {vm.name}"

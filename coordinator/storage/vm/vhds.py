@@ -23,6 +23,7 @@ from coordinator.storage.vm import (
     requirements,
     usage,
 )
+from coordinator.storage.volumes import reserve
 from coordinator.storage.volumes.settings import volumes_root
 from coordinator.store.disk_rows import DiskRow, disk_key
 from coordinator.store.indexes import path_key
@@ -163,12 +164,11 @@ def detach_puts(state: CoreState, vm: VmRow, disk: VmDisk) -> list[tuple[str, di
 def check_space(state: CoreState, row: DiskRow, sizes: list[int], subject: str) -> Declined | None:
     """Decline new files of these sizes if the volume's owner reports too little free space."""
     needed = sum(sizes) + FILE_OVERHEAD_BYTES * len(sizes)
-    owner = None if row.owner is None else state.agents.by_node(row.owner)
-    access = queries.volume_status_of(owner, row.id)
-    if access is None or not access.size_bytes or access.free_bytes >= needed:
+    free = reserve.known_free_bytes(state, row)
+    if free is None or free >= needed:
         return None
     message = (
-        f"{row.volume} has {exact_size(access.free_bytes)} free, but {subject} needs "
+        f"{row.volume} has {exact_size(free)} free, but {subject} needs "
         f"{exact_size(needed)}: choose another volume or free up space."
     )
     return Declined(ErrorCode.NO_SPACE, message)

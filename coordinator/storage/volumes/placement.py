@@ -4,6 +4,7 @@ from dataclasses import replace
 
 from coordinator.requests import Declined
 from coordinator.storage.disks import queries
+from coordinator.storage.volumes import reserve
 from coordinator.store.disk_rows import DiskRow, DiskState
 from coordinator.txn.state import CoreState
 from protocol.error_codes import ErrorCode
@@ -47,7 +48,7 @@ def free_bytes(state: CoreState, row: DiskRow) -> int:
     )
     if access is None or access.epoch != row.epoch or access.is_read_only:
         return 0
-    return access.free_bytes
+    return reserve.free_bytes(state, row, access)
 
 
 def _place_without_volumes(spec: VmSpec) -> VmSpec | Declined:

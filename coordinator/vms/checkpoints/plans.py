@@ -9,7 +9,9 @@ from coordinator.connectivity.capabilities import Capability
 from coordinator.drives import firmware, slots
 from coordinator.eventlog import checkpoints as entries
 from coordinator.requests import Declined, Request
-from coordinator.storage.vm import requirements
+from coordinator.storage.disks import queries
+from coordinator.storage.vm import requirements, vhds
+from coordinator.storage.volumes import reserve
 from coordinator.store import ids
 from coordinator.store.checkpoint_rows import EndedJob
 from coordinator.store.rows import VmRow
@@ -27,6 +29,7 @@ from protocol.names import NodeName, SavedState, VmName
 from protocol.naming import file_key, same_name
 from protocol.suggestions import unknown_name_message
 from protocol.vm_files import CHAIN_DEPTH_MAX
+from protocol.workload import expected_memory_bytes
 
 
 @dataclass(frozen=True, slots=True)
@@ -189,6 +192,8 @@ class CreateCheckpointPlan(_CheckpointPlan[CreateCheckpoint]):
             return refusal
         saved, memory = vm.spec.saved, self.body.memory
         if vm.live and (vm.settings.checkpoint_type == "Standard" if memory is None else memory):
+            if refusal := _check_room_for_memory(state, vm):
+                return refusal
             saved = SavedState(vm.epoch, NodeName("") if vm.spec.home else vm.owner)
         now = datetime.fromtimestamp(state.wall, UTC)
         date = f"{now.month}/{now.day}/{now.year} - {now.hour % 12 or 12}:{now:%M:%S %p}"
@@ -215,6 +220,15 @@ class CreateCheckpointPlan(_CheckpointPlan[CreateCheckpoint]):
             message = f"VM {vm.name} is off, so it has no memory: start it, or leave memory out."
             return Declined(ErrorCode.VM_OFF, message)
         return None
+
+
+def _check_room_for_memory(state: CoreState, vm: VmRow) -> Declined | None:
+    """The node knows of no reserve, and would write the checkpoint's memory into it."""
+    row = queries.volume_row(state, vm.spec.home)
+    if row is None or not reserve.is_kept(state):
+        return None
+    sizes = [expected_memory_bytes(vm.spec)]
+    return vhds.check_space(state, row, sizes, f"the checkpoint of VM {vm.name}")
 
 
 def _with_subject(

@@ -19,6 +19,9 @@ VOLUME_BYTES_MAX = 16000 << 30
 VOLUMES_MAX = LUNS_MAX - 2
 """The witness and the volume for files from elsewhere need a LUN each."""
 
+USABLE_SHARE = 0.999
+"""The rest of a volume is left for configurations and the headers of disks."""
+
 WITNESS_BYTES = 512 * MIB
 LOCAL = "Local"
 PLACES = {"Share": "on an SMB share", "ClusterDisk": "on a cluster disk"}
@@ -46,6 +49,7 @@ class Storage:
         self._sizes: dict[str, int] = {}
         self._spare = ""
         self._used: dict[str, int] = {}
+        self._reserved: dict[str, int] = {}
         for name, volume in zip(given, cluster.volumes, strict=True):
             if len(self._sizes) == VOLUMES_MAX:
                 report.add(f"volume {name}", f"skipped: at most {VOLUMES_MAX} are imported")
@@ -88,7 +92,7 @@ class Storage:
             self._report.add(subject, "a fixed disk is made dynamic: its drive's size is unknown")
         if is_fixed and volume:
             used = self._used.get(volume, 0) + size
-            if is_fixed := used < self._sizes[volume] * 0.999:
+            if is_fixed := used < self._sizes[volume] * USABLE_SHARE:
                 self._used[volume] = used
             else:  # VMs that share a disk get one each, or the volume was cut
                 self._report.add(subject, "a fixed disk is made dynamic: its volume is full")
@@ -97,14 +101,28 @@ class Storage:
             return {**entry, "local": True}
         return entry | ({"volume": volume} if volume and volume != home else {})
 
+    def reserve(self, volume: str, memory_bytes: int) -> None:
+        """Note a running VM, which in a strict lab needs the room to be saved."""
+        self._reserved[volume] = self._reserved.get(volume, 0) + memory_bytes
+
+    def _size_with_reserve(self, volume: str) -> int:
+        """A VM with dynamic memory may start with more than it had in the cluster."""
+        size = self._sizes[volume]
+        taken = self._used.get(volume, 0) + self._reserved.get(volume, 0)
+        needed = min(int(taken / USABLE_SHARE), VOLUME_BYTES_MAX)
+        if needed <= size:
+            return size
+        self._report.add(f"volume {volume}", "it is enlarged, so that its running VMs can be saved")
+        return needed
+
     def luns(self, witness: str | None) -> list[dict[str, Any]]:
         luns = [
             {
                 "name": STAND_IN_LUN if name == self._spare else f"csv{number}",
-                "size": exact_size(lun_bytes(size)),
+                "size": exact_size(lun_bytes(self._size_with_reserve(name))),
                 "use": "volume",
                 "folder": name,
             }
-            for number, (name, size) in enumerate(self._sizes.items(), 1)
+            for number, name in enumerate(self._sizes, 1)
         ]
         return luns + ([{"name": witness, "size": exact_size(WITNESS_BYTES)}] if witness else [])

@@ -161,6 +161,8 @@ class VmConverter:
             unknown = None if extra in HARMLESS_EXTRAS else Unknown.PLACEMENT
             report.add_for_vm(name, f"{extra}: not imported", unknown)
         entry |= settings | self._files(name, vm)
+        if _runs(vm) and "volume" in entry and entry.get("stop_action", "Save") == "Save":
+            self._storage.reserve(entry["volume"], memory)
         entry |= self._adapters(name, vm, node) | self._iso(name, vm, node)
         if vm.group_name:
             self.groups[name_key(vm.group_name)].append(name)

@@ -229,6 +229,15 @@ def test_large_cluster_with_an_iso_on_a_shared_volume_is_imported_whole(convert,
     assert len(topology.san.luns) == 73
 
 
+def test_volume_is_enlarged_to_hold_the_memory_of_its_running_vms(convert, data):
+    data["Volumes"][0]["Size"] = 64 * MIB
+
+    topology, lines = convert(data)
+
+    assert topology.san.luns[0].size > topology.vms[SQL].memory
+    assert any("enlarged" in line for line in lines)
+
+
 def test_volume_too_large_for_a_file_is_cut(convert, data):
     data["Volumes"][0]["Size"] = 64 << 40
 

@@ -1,7 +1,11 @@
 """What a strict lab emulates answers as Windows does, or is a gap. Tests use VMs of their own."""
 
+import asyncio
+
 import pytest
 
+from cli.io.client import Client
+from cli.paths import path
 from tests.support.catalogue import MODULES, of_kind, read_rows
 from tests.support.live.hyperv_module import V1, V2, error_of
 from tests.support.pwsh import PowerShell, needs_pwsh
@@ -26,6 +30,7 @@ san:
     - {name: data1, size: 256MiB, use: volume}
     - {name: data2, size: 256MiB, use: volume}
     - {name: spare, size: 32MiB}
+    - {name: spare2, size: 32MiB}
 vms:
   web: {memory: 2MiB, node: node1, switch: external}
 """
@@ -359,14 +364,42 @@ def test_default_table_is_a_gap_only_as_text(ps, kind):
     assert gaps_of(ps, rf"Get-{kind} | Out-File C:\table.txt") == []
 
 
-def test_witness_apart_from_its_group_is_a_gap(ps):
+def test_witness_moves_with_its_group(ps):
     read = "(Get-ClusterQuorum).QuorumResource.OwnerNode.Name"
-    (holder,) = ps.run(read).output
 
-    assert gaps_of(ps, f"Move-ClusterGroup 'Cluster Group' -Node {holder}; {read}") == []
-    answers(ps, "Move-ClusterGroup 'Cluster Group'")
-    for script in (read, f"(Get-ClusterNode {holder} | Get-ClusterResource).Name"):
+    (owner,) = ps.run("(Move-ClusterGroup 'Cluster Group').OwnerNode.Name").output
+
+    assert answers(ps, read) == [owner]
+    assert gaps_of(ps, f"(Get-ClusterNode {owner} | Get-ClusterResource).Name") == []
+
+
+def test_disk_apart_from_its_group_is_a_gap(lab, ps):
+    disks = ps.run("(Get-ClusterAvailableDisk | Add-ClusterDisk).Name").output
+    ps.run("Move-ClusterGroup 'Available Storage' -Node node1")
+    read = f"(Get-ClusterResource '{disks[1]}').OwnerNode.Name"
+    assert gaps_of(ps, read) == []
+
+    (row,) = lab.data("list")
+    asyncio.run(Client(row["api"]).post(path("disks", disks[1], "owner"), {"to": "node2"}))
+    ps.run(f"while ({read} -ne 'node2') {{ Start-Sleep -Milliseconds 50 }}")
+
+    for script in (read, "(Get-ClusterNode node2 | Get-ClusterResource).Name"):
         assert gaps_of(ps, script) == ["ClusterResource.OwnerNode"]
+    for disk in disks:
+        ps.run(f"Remove-ClusterResource '{disk}' -Force")
+
+
+def test_running_vm_takes_room_on_its_volume(lab, ps):
+    for name in ("one", "two"):
+        answers(ps, f"New-VM {name} 140MB -Path {V2}")
+        lab.data("vm", "set", name, "--memory-in-use", "140MiB")
+
+    answers(ps, "Start-VM one")
+
+    assert lab.data("csv", "show", "Volume2")["free_bytes"] < (256 - 140) << 20
+    assert lab.data("vm", "start", "two", code=1)["error"]["code"] == "no-space"
+    answers(ps, "Set-VM two -AutomaticStopAction ShutDown; Start-VM two")
+    answers(ps, "Stop-VM one, two -TurnOff; Remove-VM one, two -Force")
 
 
 def test_update_of_a_saved_vm_is_a_gap(ps):

@@ -105,7 +105,7 @@ static class Differences
 
     public static void CheckError(string cmdlet, HvlabException error)
     {
-        if (error.Code == "no-memory" && cmdlet is "Start-ClusterGroup" or "Start-ClusterResource")
+        if (error.Code is "no-memory" or "no-space" && cmdlet is "Start-ClusterGroup" or "Start-ClusterResource")
             Personality.RecordDifference(cmdlet, "A VM that fits no node stays Offline, where Windows may fail it.");
     }
 }
