@@ -481,8 +481,7 @@ class Lab:
         assert (await lab.ssh("web01", "redis-cli ping")).stdout.strip() == "PONG"
         ```
         """
-        if self._is_compose:
-            self._require_local("ssh sessions")
+        await self._refuse_in_containers("ssh sessions")
         result = await run_ssh(self.name, vm, command, within_s)
         if check and result.exit_code:
             raise CommandFailed(result)
@@ -500,17 +499,24 @@ class Lab:
         assert (await lab.exec("db", ["psql", "-Atc", "select 1"])).stdout.strip() == "1"
         ```
         """
-        script = self._exec_script(await self._vm_row(vm), command)
+        script = await self._exec_script(await self._vm_row(vm), command)
         result = await run_in_program(self.name, vm, script, within_s)
         if check and result.exit_code:
             raise CommandFailed(result)
         return result
 
-    def _exec_script(self, vm: Mapping[str, Any], command: str | Sequence[str]) -> str:
+    async def _exec_script(self, vm: Mapping[str, Any], command: str | Sequence[str]) -> str:
         require_program(vm)
-        if self._is_compose:
-            self._require_local("commands in a program")
+        await self._refuse_in_containers("commands in a program")
         return exec_script(command)
+
+    async def _refuse_in_containers(self, feature: str) -> None:
+        is_in_containers = self._is_compose
+        if self._is_connected:
+            with contextlib.suppress(Refused):  # the lab is not on this machine
+                is_in_containers = bool((await in_thread(self._find_site)).container)
+        if is_in_containers:
+            self._require_local(feature)
 
     async def output(self, vm: str, *, last_lines: int | None = None) -> str:
         """Return what the program of a VM's container image has printed, in all of its boots.
@@ -546,7 +552,7 @@ class Lab:
         key = find_port(read(Vm, row), port)
         run_command = None
         if command is not None:
-            script = self._exec_script(row, command)
+            script = await self._exec_script(row, command)
             run_command = partial(run_in_program, self.name, vm, script, within_s)
         last_lines = partial(self.output, vm, last_lines=10)
         waiting = PortWait(self._api, row, key, run_command=run_command, read_last_lines=last_lines)
