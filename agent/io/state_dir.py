@@ -63,7 +63,7 @@ class StateFolder:
         except Exception as error:
             raise Refused(
                 f"{self.path / 'node.msgpack'} cannot be read ({error}); restore it, or remove "
-                "the state folder once the cluster shows the node as Down, then restart the agent"
+                "that file once the cluster shows the node as Down, then restart the agent"
             ) from error
 
     def save(self, record: NodeRecord) -> None:

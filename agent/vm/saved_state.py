@@ -58,7 +58,7 @@ def expected_layout(text: str | None, vm: VmName, spec: VmSpec) -> SavedLayout:
             raise ValueError(f"{runs!r} runs")
     except (ValueError, KeyError, TypeError) as error:
         raise Refused(f"The saved state of {vm} has damaged metadata: {error!r}.") from error
-    remedy = "`hvlab vm discard-state` lets the VM boot from its disks."
+    remedy = "`hvlab vm discard-state` gives up its memory, and lets the VM boot from its disks."
     if identity != (spec.saved.epoch, spec.seed):
         raise Refused(f"The saved state on disk is not from the last save of {vm}. {remedy}")
     if memory_bytes != spec.memory_bytes:

@@ -63,7 +63,10 @@ def check_removable(state: CoreState) -> Declined | None:
     cache = state.cache
     if cache.vms:
         names = ", ".join(sorted(cache.vms))
-        message = f"The cluster still has groups (5937): delete {names} first."
+        message = (
+            f"The cluster still has groups (5937): delete {names} first. "
+            "`vm delete --keep-disks` keeps their disks."
+        )
         # In hvlab the cluster also keeps the VMs that are not clustered.
         has_groups = any(vm.clustered for vm in cache.vms.values())
         return Declined(ErrorCode.GROUPS_REMAIN, message, is_lab_limit=not has_groups)

@@ -93,7 +93,10 @@ def _with_free_address(
         None,
     )
     if free is None:
-        message = f"Every address of {network.name} ({subnet}) is in use: delete a VM that has one."
+        message = (
+            f"Every address of {network.name} ({subnet}) is in use: delete a VM that has one. "
+            "With --keep-disks, its disks stay."
+        )
         return Declined(ErrorCode.NO_ADDRESS, message, is_lab_limit=True)
     return replace(spec, address=free)
 

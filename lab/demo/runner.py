@@ -105,7 +105,8 @@ async def run_on_lab(
     code = exit_code(results, count + (0 if keep else 1))
     if keep:
         report.note(
-            f"{lab.name} is still running at {lab.api}; stop it with hvlab down --name {lab.name}"
+            f"{lab.name} is still running at {lab.api}; "
+            f"delete it and its VMs with hvlab down --name {lab.name}"
         )
     report.end(code, seconds, str(lab_home.failed_logs(lab.name)) if code and not keep else "")
     return code, to_json(lab.name, results, code, seconds) | ({"console": url} if url else {})

@@ -127,8 +127,8 @@ async def _stop_lab(record: LabRecord, timeout_s: float, *, keep: bool) -> None:
     # Only a killed scenario of an earlier release leaves a record with the fabric `compose`.
     if keep and record.fabric == COMPOSE:
         raise LabError(
-            f"lab {record.name!r} runs in containers and cannot be kept: remove it with hvlab "
-            f"down --name {record.name}"
+            f"lab {record.name!r} runs in containers and cannot be kept: delete its VMs and disks "
+            f"with hvlab down --name {record.name}"
         )
     if record.boot_id == boot_id() and record.fabric != COMPOSE:  # the engine stops containers
         if keep:

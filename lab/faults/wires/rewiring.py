@@ -35,7 +35,10 @@ def rewire(
     """Replace the faults `before` with `after`. Rolls back on LabError or Inconclusive."""
     allocation = records.find_by_lab(Home.containing(record), record.name)
     if allocation is None:
-        raise LabError(f"lab {record.name!r} no longer has its networks: stop it with hvlab down")
+        raise LabError(
+            f"lab {record.name!r} no longer has its networks: run hvlab down --keep and then "
+            f"hvlab up --name {record.name}"
+        )
     topology = load_topology(record.topology_path)
     net_plan = plan(topology, allocation.names, "", allocation.operators, DEFAULT_PORTS)
     old, new = (link_config(topology, net_plan, cuts, DEFAULT_PORTS) for cuts in (before, after))

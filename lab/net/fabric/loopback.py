@@ -157,7 +157,10 @@ class Loopback:
                 f"in use on every address of 127/8: {', '.join(sorted(busy))}: end the program "
                 "that listens there on all addresses"
             )
-        raise LabError("every second octet of 127/8 is used by a lab: remove one with hvlab down")
+        raise LabError(
+            "every second octet of 127/8 is used by a lab: delete one and its VMs and disks "
+            "with hvlab down, or set another HVLAB_HOME"
+        )
 
     def release(self, home: Home, lab: str) -> None:
         with home.lock():

@@ -164,7 +164,7 @@ def _remove(home: Home, allocation: records.Allocation) -> None:
         if foreign:
             raise LabError(
                 f"cannot remove {', '.join(foreign)}: named like lab {allocation.lab!r} but "
-                "marked with another owner; clean up by hand, then run hvlab down --all"
+                "marked with another owner; clean up by hand, then run hvlab down --all --keep"
             )
     records.delete(home, allocation)
 
@@ -195,7 +195,7 @@ def _find_free_tag_and_subnet(seed: str) -> tuple[str, str]:
         subnet = ipaddress.IPv4Network(f"{operators}.0/24")
         if not any(subnet.overlaps(used) for used in specific):
             return tag, operators
-    raise LabError("no free subnet in 169.254/16: stop a lab with hvlab down")
+    raise LabError("no free subnet in 169.254/16: stop a lab with hvlab down --keep")
 
 
 def _subnets(seed: str) -> Iterator[str]:
