@@ -411,6 +411,14 @@ services:
       start_period: 300s
     pull_policy: never
 
+  # Starts nothing. It keeps the base image, so that builds need no registry.
+  lab_base:
+    image: ${HVLAB_BASE:-python:3.13-slim}
+    pull_policy: ${HVLAB_PULL_POLICY:-missing}
+    deploy: {replicas: 0}
+    network_mode: none
+    cap_drop: [ALL]
+
   # Starts first: it prepares the folder and owns the process ids that the others share.
   lab_folder:
     <<: *hvlab

@@ -1,6 +1,7 @@
 """Commands behind `make compose-up`, `compose-demo`, `compose-down` and `compose-test`."""
 
 import importlib
+import os
 import signal
 import sys
 from pathlib import Path
@@ -14,6 +15,7 @@ from cli.io import runner
 from lab.containers import image
 from lab.containers.demo import run_demo
 from lab.containers.docker import (
+    IMAGE,
     PROJECT,
     ROOT,
     compose,
@@ -55,6 +57,8 @@ def up(profiles: Profiles = None) -> None:
     """Start the containers and wait until they have formed the cluster."""
     note("starting the containers and forming the cluster")
     options = () if image.has_base_image() else ("--no-build",)
+    if options:
+        os.environ["HVLAB_BASE"] = IMAGE  # Compose would try to pull the base
     compose(profiles or [], "up", "--detach", *options)
     note(f"the console is at {runner.run(console_url())}")
     note(f"the cluster is ready. To use hvlab in this shell: export HVLAB_API={api_urls()}")

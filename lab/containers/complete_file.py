@@ -55,6 +55,13 @@ CONSOLE_HOST_NUMBER = 11
 FOLDER_SERVICE = "lab_folder"
 """The service that prepares the shared lab folder, and the folder's volume."""
 
+BASE_SERVICE = "lab_base"
+"""Has no container. It makes Compose pull the base image once, and keep it under its tag.
+
+A build keeps no such tag. So each one would ask the registry, fail without a network, and restart
+the lab whenever the tag has moved.
+"""
+
 FOLDER_VOLUME = f"{FOLDER_SERVICE}:{shared_folder.FOLDER}"
 SHARED_PIDS = f"service:{FOLDER_SERVICE}"
 
@@ -122,6 +129,13 @@ def complete_document(
                 service["pull_policy"] = "never"
         # Every `up` builds, or it would start the old code after a `git pull`.
         services[FOLDER_SERVICE]["pull_policy"] = _reference(PULL_POLICY_VARIABLE, default="build")
+        services[BASE_SERVICE] = {
+            "image": BUILD_ARGUMENTS["BASE"],
+            "pull_policy": _reference(PULL_POLICY_VARIABLE, default="missing"),
+            "deploy": {"replicas": 0},
+            "network_mode": "none",
+            "cap_drop": ["ALL"],
+        }
     references = {
         prefix: _reference(variable, default=prefix)
         for prefix, variable in prefix_variables(spec["networks"]).items()
@@ -414,6 +428,7 @@ def _readable(spec: Document, topology: Topology) -> str:
         "the VM switch.",
         FOLDER_SERVICE: "Starts first: it prepares the folder and owns the process ids that the "
         "others share.",
+        BASE_SERVICE: "Starts nothing. It keeps the base image, so that builds need no registry.",
         "networks": "Containers of your own get their addresses from ip_range.",
     }
     for name in ours:

@@ -15,6 +15,7 @@ from cli.io.client import Client
 from hvlab._paths import child_environment
 from lab.containers.demo import hvlab, run_demo
 from lab.containers.docker import (
+    IMAGE,
     profile_files,
     project_objects,
     run_command,
@@ -98,7 +99,8 @@ class Walkthrough:
             self._note(f"not checked: {LEGACY_COMPOSE} 1.29 is not installed")
             return
         project.compose("down")
-        run_command([LEGACY_COMPOSE, "up", "--detach"], env=project.env, cwd=project.folder)
+        env = {"HVLAB_BASE": IMAGE, **project.env}  # it has no pull policy, and builds nothing here
+        run_command([LEGACY_COMPOSE, "up", "--detach"], env=env, cwd=project.folder)
         await self._expect_vms(vms)
         self._note(f"after down, {LEGACY_COMPOSE} {version} starts the same lab")
 

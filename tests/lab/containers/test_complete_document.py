@@ -48,7 +48,7 @@ def test_ports_are_on_loopback_and_nothing_of_the_host_is_mounted():
     ports = [port for service in services for port in service.get("ports", ())]
     assert ports == ["127.0.0.1:8480:8480", "127.0.0.1:9000:8490", "127.0.0.1::80"]
     assert "--public-url=http://127.0.0.1:9000" in spec["services"]["console"]["command"]
-    assert {at.partition(":")[0] for service in services for at in service["volumes"]} <= {
+    assert {at.partition(":")[0] for service in services for at in service.get("volumes", ())} <= {
         *spec["volumes"]
     }
     assert "cap_add" not in spec["services"]["console"]
@@ -65,6 +65,15 @@ def test_one_service_builds_the_image_and_none_pulls_it(name):
     assert "depends_on" not in first
     assert first["pull_policy"] == "${HVLAB_PULL_POLICY:-build}"
     assert {service["pull_policy"] for service in ours if service is not first} == {"never"}
+
+
+def test_base_image_is_pulled_once_and_gets_no_container():
+    services = interpolated(SHIPPED)["services"]
+    base = services["lab_base"]
+
+    assert base["image"] == services["lab_folder"]["build"]["args"]["BASE"]
+    assert base["pull_policy"] == "missing"
+    assert base["deploy"] == {"replicas": 0}
 
 
 def test_single_commands_use_the_labs_image_and_have_no_network():
@@ -197,7 +206,7 @@ def test_only_serving_vms_with_a_free_host_name_get_a_container():
 
     services = interpolated(topology)["services"]
 
-    assert list(services) == ["coordinator", "one", "console", "linux01", "lab_folder"]
+    assert list(services) == ["coordinator", "one", "console", "linux01", "lab_base", "lab_folder"]
 
 
 def test_container_image_is_mounted_and_its_ports_are_published(tmp_path):
