@@ -155,6 +155,9 @@ class Session(Protocol):
     async def read_traffic(self, network: str) -> "Traffic":
         """Return a network's counters, which only a lab on this machine has."""
 
+    async def read_not_applied(self) -> list[str]:
+        """Return the changes of its topology that a lab on this machine lacks."""
+
     async def require_linux_image(self) -> None:
         """Build the Linux guest image if the lab is on this machine and there is none yet."""
 

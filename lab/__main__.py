@@ -5,7 +5,13 @@ import sys
 
 from cli.errors import CliError
 from cli.io import runner
-from lab.commands.forwarding import console_at, needs_default_lab, no_api_remedy, run_in_console
+from lab.commands.forwarding import (
+    console_at,
+    needs_default_lab,
+    no_api_remedy,
+    not_applied_at,
+    run_in_console,
+)
 from lab.commands.labs import find_api, find_folder, find_traffic, lab_names
 from lab.commands.program import program as program
 from lab.commands.program import program_to_run
@@ -21,6 +27,7 @@ def main() -> None:
         find_folder=find_folder,
         lab_names=lab_names,
         find_traffic=find_traffic,
+        find_not_applied=not_applied_at,
         no_api_remedy=no_api_remedy,
     )
     runner.main(program_to_run, live, (CliError, LabError))

@@ -4,6 +4,7 @@
 HOME/labs/NAME/lab.json        its processes, with the pid and start time of each
                topology.yaml   the topology that its programs run with
                applied.json    what its cluster has, while that lacks changes of the topology
+               held-back       the changes that the last `up` has refused, if any
                logs/NAME.log   each process's output
                coordinator/    (or c1/, c2/, ...) and nodes/NODE/: the processes' state folders
                clocks/, witness/   clock rates and the quorum witness, if any
@@ -420,7 +421,8 @@ def read_record(folder: Path) -> LabRecord | None:
         return None
     except (OSError, ValueError, KeyError, TypeError, AttributeError) as exc:
         raise LabError(
-            f"cannot read {path} ({exc}): stop the lab's processes manually, then remove {folder}"
+            f"cannot read {path} ({exc}): stop the lab's processes manually, then remove that file "
+            f"and run hvlab up --name {folder.name}, which keeps its VMs and disks"
         ) from exc
 
 
@@ -535,8 +537,8 @@ class Home:
         if not known and (stopped := ", ".join(record.name for record in self.labs())):
             problem = f"there is no lab {name!r}" if name is not None else "no lab is running"
             raise NoSuchLab(
-                f"{problem}: resume one with hvlab up --name LAB, or remove it with hvlab down "
-                f"--name LAB (stopped: {stopped})"
+                f"{problem}: resume one with hvlab up --name LAB, or delete its VMs and disks "
+                f"with hvlab down --name LAB (stopped: {stopped})"
             )
         problem = f"there is no lab {name!r}" if name is not None else "no lab is running"
         remedy = f"running: {known}" if known else "start one with hvlab up sample"
@@ -591,7 +593,7 @@ class Home:
             if self.has_data(name):
                 raise LabExists(
                     f"a stopped lab {name!r} exists: resume it with hvlab up --name {name}, or "
-                    f"remove it with hvlab down --name {name}"
+                    f"delete its VMs and disks with hvlab down --name {name}"
                 )
             self.remove(name)
             self.make_private_dir(folder)

@@ -31,11 +31,13 @@ WATCH_INTERVAL_MIN_S = 0.05
 
 
 async def fetch_status(session: Session, whole: bool) -> Data:
-    """Return the status, with the authentication failures that other coordinators have seen."""
+    """Return the status, with what only the lab and the other coordinators know."""
     api, is_whole = session.api, whole or session.options.as_json
     data: Data = await (api.get("/status") if is_whole else get_readable_status(api))
     if elsewhere := await session.api.rejected_elsewhere():
         data["rejected"] = [*data.get("rejected", ()), *elsewhere]
+    if not_applied := await session.read_not_applied():
+        data["not_applied"] = not_applied
     return data
 
 
@@ -50,6 +52,7 @@ def _describe_failed_interfaces(data: Data) -> Iterator[str]:
 def render(data: Data) -> Renderables:
     parts = summary(data) if is_summary(data) and data["cluster"] else tables.status(data)
     parts = [*parts, *_describe_failed_interfaces(data)]
+    parts += [f"NOT APPLIED by the last up: {line}" for line in data.get("not_applied", ())]
     rejected = (*data.get("rejected", ()), *data.get("rejected_by_nodes", ()))
     return [*parts, *(f"AUTHENTICATION FAILED {describe_rejection(row)}" for row in rejected)]
 

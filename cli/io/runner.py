@@ -74,6 +74,7 @@ class LiveRunner:
         find_folder: Callable[[str], Path | None] = lambda url: None,
         lab_names: Callable[[], Collection[str]] = tuple,
         find_traffic: FindTraffic | None = None,
+        find_not_applied: Callable[[str], list[str]] | None = None,
         no_api_remedy: Callable[[str], str] = lambda url: "",
         out: rich.console.Console | None = None,
         stderr: rich.console.Console | None = None,
@@ -89,6 +90,7 @@ class LiveRunner:
         """Returns the names of the labs on this machine."""
 
         self.find_traffic = find_traffic
+        self._find_not_applied = find_not_applied
         self._no_api_remedy = no_api_remedy
         self.read_answer = read_answer
         self.out = out or Terminal()
@@ -113,6 +115,7 @@ class LiveRunner:
             self.stderr,
             look_every_s=self.poll_interval_s,
             find_traffic=self.find_traffic,
+            find_not_applied=self._find_not_applied,
         )
 
     def select_cluster(self, cluster: str) -> None:

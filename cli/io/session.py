@@ -76,8 +76,10 @@ class LiveSession:
         *,
         look_every_s: float = POLL_INTERVAL_S,
         find_traffic: FindTraffic | None = None,
+        find_not_applied: Callable[[str], list[str]] | None = None,
     ) -> None:
         self._find_traffic = find_traffic
+        self._find_not_applied = find_not_applied
         self.api, self.options, self.out, self.stderr = api, options, out, stderr
         self.poll_interval_s = look_every_s
         self._presses: CtrlCCounter | None = None
@@ -133,6 +135,9 @@ class LiveSession:
         if self._find_traffic is None:
             return NO_LOCAL_LAB
         return await asyncio.to_thread(self._find_traffic, self.api.url, network)
+
+    async def read_not_applied(self) -> list[str]:
+        return [] if self._find_not_applied is None else self._find_not_applied(self.api.url)
 
     async def require_linux_image(self) -> None:
         from linux_image.io.cache import require_image  # deferred: rarely needed

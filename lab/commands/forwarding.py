@@ -5,17 +5,24 @@ and `lab.containers.forwarded` takes that for Ctrl-C.
 """
 
 import contextlib
+import functools
 import itertools
+import json
+import os
 import shutil
 import signal
 import subprocess
+import time
 from collections.abc import Sequence
 
-from lab.commands.labs import compose_lab_at, lab_at
+from lab.commands.labs import compose_lab_at, find_not_applied, lab_at
 from lab.process.interrupts import TERMINATION_SIGNALS
 
 COMMANDS = (["fault"], ["client"], ["logs"], ["network", "probe"])
 LOCAL_OPTIONS = frozenset({"--name", "--help", "-h", "--list"})
+CONSOLE_TIMEOUT_S = 10.0
+CONSOLE_REFRESH_S = 30.0
+"""Asking a container is slow, and `status --watch` would do it every second."""
 
 
 def needs_default_lab(args: Sequence[str]) -> bool:
@@ -41,6 +48,28 @@ def no_api_remedy(api: str) -> str:
     if not (lab_at(api) or compose_lab_at(api) or console_at(api)):
         return ""
     return "if the coordinator was killed or paused, bring it back with hvlab fault heal --all"
+
+
+def not_applied_at(api: str) -> list[str]:
+    """As `find_not_applied`, but also for the Compose lab in HVLAB_API."""
+    given = os.environ.get("HVLAB_API", "")
+    if api in given and not lab_at(api) and not compose_lab_at(api):
+        return _not_applied_in_console(given, time.monotonic() // CONSOLE_REFRESH_S)
+    return find_not_applied(api)
+
+
+@functools.lru_cache(maxsize=1)
+def _not_applied_in_console(api: str, _period: float) -> list[str]:
+    if container := console_at(api):
+        from hvlab.io.site import Site
+
+        argv = Site(container=container).module("lab", "status", "--json")
+        with contextlib.suppress(subprocess.SubprocessError, ValueError):  # as when it is paused
+            done = subprocess.run(
+                argv, input=b"", capture_output=True, timeout=CONSOLE_TIMEOUT_S, check=True
+            )
+            return list(json.loads(done.stdout).get("not_applied", ()))
+    return []
 
 
 def run_in_console(container: str, args: Sequence[str]) -> int:

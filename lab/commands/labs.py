@@ -23,6 +23,7 @@ from cli.io.terminal import Terminal
 from cli.session import Json, examples
 from hvlab._paths import child_environment
 from lab.containers.shared_folder import shared_lab
+from lab.deploy.applied import kept_images, not_applied
 from lab.errors import LabError, NoSuchLab, TopologyChanged
 from lab.home import FAULT_LIST, WINRM_HOST, Home, LabRecord, find_record
 from lab.net.vmswitch.config import NAME as VM_SWITCH
@@ -129,7 +130,7 @@ def find_api(name: str | None) -> str:
     if not record.is_running():
         raise LabError(
             f"lab {record.name!r} is no longer running: resume it with hvlab up --name "
-            f"{record.name}, or remove it with hvlab down --name {record.name}"
+            f"{record.name}, or delete its VMs and disks with hvlab down --name {record.name}"
         )
     if not record.api:
         raise LabError(f"lab {record.name!r} is still starting: try again in a moment")
@@ -172,6 +173,12 @@ def find_traffic(api: str, network: str) -> "Traffic":
     return read_traffic(lab_at(api) or compose_lab_at(api), network)
 
 
+def find_not_applied(api: str) -> list[str]:
+    """Return the changes that the last `up` did not apply, if the lab with this API is here."""
+    record = lab_at(api) or compose_lab_at(api)
+    return [] if record is None else not_applied(record.state_dir)
+
+
 def compose_lab_at(api: str) -> LabRecord | None:
     record = shared_lab()
     return record if record is not None and _has_api(record, api) else None
@@ -186,7 +193,11 @@ class ReapingRunner(LiveRunner):
 
     def __init__(self, process: contextlib.ExitStack) -> None:
         super().__init__(
-            find_api, find_folder=find_folder, lab_names=lab_names, find_traffic=find_traffic
+            find_api,
+            find_folder=find_folder,
+            lab_names=lab_names,
+            find_traffic=find_traffic,
+            find_not_applied=find_not_applied,
         )
         self._process = process
         self._reaper: Reaper | None = None
@@ -372,7 +383,6 @@ def up(
             reaper.register(spec.name, keep=resumes)
 
     from lab.commands.resume import resume
-    from lab.deploy.applied import kept_images, not_applied
     from lab.deploy.form_cluster import bring_up
 
     changes: list[object] = []
@@ -411,7 +421,8 @@ def up(
     next_command = "hvlab status" if spec.members else f"hvlab sconfig {next(iter(spec.nodes))}"
     typer.echo(
         f"{record.name} is up: {plural(len(record.nodes), 'node')}, API at {record.api}. "
-        f"{'Inspect it' if spec.members else 'Begin'} with {next_command}; stop it with hvlab down."
+        f"{'Inspect it' if spec.members else 'Begin'} with {next_command}; "
+        "stop it with hvlab down --keep."
     )
     if console_url:
         typer.echo(f"Console: {console_url}")
@@ -433,12 +444,16 @@ def up(
 
 
 def down(
+    ctx: typer.Context,
     name: LabName = None,
     everything: Annotated[
         bool, typer.Option("--all", help="Apply to all labs, including stopped ones.")
     ] = False,
     keep: Annotated[
         bool, typer.Option("--keep", help="Keep the lab's data, so that hvlab up resumes it.")
+    ] = False,
+    yes: Annotated[
+        bool, typer.Option("--yes", help="Do not ask before deleting disks. Scripts are not asked.")
     ] = False,
     as_json: Json = False,
 ) -> None:
@@ -449,6 +464,12 @@ def down(
     from lab.deploy.supervisor import stop_lab
 
     records = home().labs() if everything else (enter_lab(name),)
+    is_batch = isinstance(ctx.find_root().obj, ReapingRunner)
+    if not (keep or yes or as_json or is_batch) and sys.stdout.isatty():
+        from lab.commands.deletion import confirm_deletion, is_typed_at_terminal
+
+        if is_typed_at_terminal():
+            confirm_deletion(records)
     note = progress_printer(as_json)
     # A process can enter the namespaces of only one rootless lab and cannot leave them, so each is
     # stopped by a child process.

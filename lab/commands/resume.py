@@ -13,13 +13,22 @@ from pathlib import Path
 from cli.errors import CliError, Inconclusive
 from cli.io.client import Client
 from lab.deploy import in_use, supervisor
-from lab.deploy.applied import Applied, read_applied, replace_topology, write_applied
+from lab.deploy.applied import (
+    Applied,
+    describe_problems,
+    read_applied,
+    replace_topology,
+    write_applied,
+    write_held_back,
+)
 from lab.deploy.capacity import find_overload
+from lab.deploy.cluster_remedies import find_remedy, has_command
 from lab.deploy.fabrics import FABRICS
 from lab.deploy.launch import Launch, Programs, create_drive_files
 from lab.deploy.leaders import leading_api
 from lab.deploy.program_sources import find_changed_sources, has_programs, read_files
 from lab.deploy.provisioning import Note, Provisioner
+from lab.deploy.remedy import ONLY_NEW_LAB, Remedy
 from lab.deploy.settling import api_of, until_settled
 from lab.deploy.winrm import remove_endpoints, start_endpoints
 from lab.errors import LabError, LabExists, LabRunning, StartFailed, TopologyChanged, TopologyError
@@ -35,12 +44,15 @@ from lab.home import (
     find_record,
     locked,
     replace_file,
+    witness_path,
+    write_record,
 )
 from lab.net.fabric.layout import COMPOSE
 from lab.process.interrupts import uninterrupted
 from lab.process.procfs import machine_memory_bytes
 from lab.topology.changes import Change, Kind, compare, settings_of
 from lab.topology.checks import check_machine
+from lab.topology.san import witness_lun
 from lab.topology.topology import VM_FILE_KEYS, Topology, dump_topology, parse_topology
 from protocol.vm_settings.drives import is_windows_path
 
@@ -49,6 +61,7 @@ BLOCKED_VM_WAIT_S = 45.0
 """After a cold start, VMs wait for their preferred owners, their start delays and each other."""
 
 DISCARD = "delete its VMs and disks with hvlab up --fresh"
+AGAIN = "hvlab up with the file"
 
 
 async def resume(
@@ -62,8 +75,9 @@ async def resume(
 ) -> LabRecord:
     """Start the lab's processes that are not running, and wait for its cluster to recover.
 
-    `on_checked` is called once all preconditions have passed. If the programs cannot follow
-    the topology, nothing is changed. What only the cluster has refused is left in `not_applied`.
+    `on_checked` is called once all preconditions have passed, unless there is nothing to do. If the
+    programs cannot follow the topology, nothing is changed. `not_applied` then says why, and
+    otherwise has what the cluster has refused.
     """
     with home.reserved(topology.name) as folder:
         record = find_record(folder)
@@ -83,13 +97,13 @@ async def resume(
         is_unchanged = is_complete and not changes and applied is None
         if record is not None and is_unchanged:
             is_unchanged = not await _has_changed_sources(record, topology)
+        refusal = LabRunning if is_complete else TopologyChanged
+        if reason := _find_other_start(topology.name, changes, fabric, record, is_unfinished):
+            raise refusal(reason)
         if record is not None and is_unchanged and topology.winrm == bool(record.endpoints):
-            raise already_running(topology.name)
-        refusal = _find_fixed(topology.name, changes, fabric, record, is_unfinished=is_unfinished)
-        if changes and record is not None and is_live and not refusal:
-            refusal = _find_need_to_stop(record, stored, topology, changes)
-        if refusal:
-            raise (LabRunning if is_complete else TopologyChanged)(refusal)
+            write_held_back(folder, ())
+            note(f"{record.name}: nothing to change")
+            return record
         if fabric == COMPOSE or fabric not in FABRICS:
             raise LabExists(
                 f"lab {topology.name!r} cannot be resumed on the fabric {fabric!r}: {DISCARD}"
@@ -97,6 +111,13 @@ async def resume(
         if changes:
             _check_additions(stored, topology, fabric)
         _require_parts(folder, stored, is_live=is_live)
+        if record is not None and is_live:
+            problems = await _compare_running(record, stored, topology, changes)
+        else:
+            problems = await _compare_stopped(home, fabric, stored, topology, changes)
+        write_held_back(folder, problems)
+        if problems:
+            raise refusal(_describe_refusal(topology.name, problems))
         on_checked()
         if overload := find_overload(topology, fabric):
             note(f"{topology.name}: {overload.message}")  # no refusal: its data must stay reachable
@@ -177,23 +198,14 @@ def _read_topology(name: str, folder: Path) -> Topology:
         ) from exc
 
 
-def _find_fixed(
-    name: str,
-    changes: Sequence[Change],
-    fabric: str,
-    record: LabRecord | None,
-    *,
-    is_unfinished: bool,
+def _find_other_start(
+    name: str, changes: Sequence[Change], fabric: str, record: LabRecord | None, is_unfinished: bool
 ) -> str:
-    """Return a refusal if even a stopped lab cannot take the changes, or else ""."""
-    fixed = [str(change) for change in changes if change.kind is Kind.FIXED]
+    """Return a refusal if the lab must be started as it was before, or else ""."""
     if record is not None and record.fabric != fabric:
-        fixed.append(f"the fabric was {record.fabric} and is now {fabric}")
-    if fixed:
         return (
-            f"lab {name!r} exists, and cannot follow some changes ({'; '.join(fixed)}), so nothing "
-            "was changed: undo those in the file or the options, choose another --name, or keep "
-            f"the lab as it is with hvlab up --name {name}"
+            f"lab {name!r} exists, but the fabric was {record.fabric} and is now {fabric}: choose "
+            f"another --name, or keep the lab as it is with hvlab up --name {name}"
         )
     if changes and is_unfinished:
         return (
@@ -203,18 +215,63 @@ def _find_fixed(
     return ""
 
 
-def _find_need_to_stop(
+def _describe_refusal(name: str, problems: Sequence[str]) -> str:
+    return (
+        f"lab {name!r} exists, and cannot follow some changes, so nothing was changed. Choose "
+        f"another --name, keep the lab as it is with hvlab up --name {name}, or resolve these:"
+    ) + "".join(f"\n  {problem}" for problem in problems)
+
+
+async def _find_lacking(
+    record: LabRecord, topology: Topology, changes: Sequence[Change]
+) -> list[tuple[Change, Remedy]]:
+    """Return the changes that no command has made."""
+    api = Client(",".join(coordinator.api for coordinator in record.coordinators))
+    lab = Provisioner(api, topology, lambda _message: None, record.state_dir, _luns(record))
+    remedies = [(change, await find_remedy(lab, change)) for change in changes]
+    return [(change, remedy) for change, remedy in remedies if remedy is not None]
+
+
+async def _compare_running(
     record: LabRecord, stored: Topology, topology: Topology, changes: Sequence[Change]
-) -> str:
+) -> list[str]:
+    """Return what keeps a running lab from taking the changes."""
+    if not changes:
+        return []
     from lab.commands.running_changes import reason_to_stop
 
-    if reason := reason_to_stop(record, stored, topology, changes):
-        return (
-            f"lab {record.name!r} must be stopped for some changes ({reason}), so nothing was "
-            f"changed: run hvlab down --keep --name {record.name}, which keeps its VMs and disks, "
-            "and then this command again"
-        )
-    return ""
+    fixed = [change for change in changes if change.kind is Kind.FIXED]
+    if lacking := await _find_lacking(record, topology, fixed):
+        return describe_problems((change, remedy.describe(AGAIN)) for change, remedy in lacking)
+    at_start = [change for change in changes if change.kind is Kind.START]
+    lacking = await _find_lacking(record, topology, at_start)
+    if reason := reason_to_stop(record, stored, topology, [change for change, _ in lacking]):
+        return [
+            f"{reason}: the lab must be stopped for this. Run hvlab down --keep --name "
+            f"{record.name}, which keeps its VMs and disks, and then {AGAIN}"
+        ]
+    return []
+
+
+async def _compare_stopped(
+    home: Home, fabric: str, stored: Topology, topology: Topology, changes: Sequence[Change]
+) -> list[str]:
+    """Return what keeps a stopped lab from taking the changes. It stays stopped."""
+    fixed = [change for change in changes if change.kind is Kind.FIXED]
+    lacking = [(change, ONLY_NEW_LAB) for change in fixed if not has_command(change)]
+    if fixed and not lacking:
+        previous = find_record(home.folder(stored.name))
+        record = await _start_all(stored, home, fabric, previous, with_nodes=False)
+        try:
+            lacking = await _find_lacking(record, topology, fixed)
+        finally:
+            with uninterrupted():
+                await supervisor.stop_lab(record, keep=True)
+                write_record(previous or record)
+    problems = describe_problems((change, remedy.describe(AGAIN)) for change, remedy in lacking)
+    if any(remedy.commands for _, remedy in lacking):
+        problems.append(f"those commands need the lab: first run hvlab up --name {stored.name}")
+    return problems
 
 
 def _check_additions(stored: Topology, topology: Topology, fabric: str) -> None:
@@ -243,6 +300,9 @@ def _store_changes(
         if warning not in known:
             note(warning)
     create_drive_files(folder, topology, stored)
+    witness = topology.quorum.witness
+    if witness is not None and witness != stored.quorum.witness and witness_lun(topology) is None:
+        witness_path(folder, witness.name).mkdir(0o700, parents=True, exist_ok=True)
     replace_topology(folder, topology)
 
 
@@ -262,12 +322,21 @@ async def _apply_changes(
 
 
 async def _provisioner(topology: Topology, record: LabRecord, note: Note) -> Provisioner:
-    luns = record.san.ready["luns"] if record.sans else {}
-    return Provisioner(Client(await leading_api(record)), topology, note, record.state_dir, luns)
+    api = Client(await leading_api(record))
+    return Provisioner(api, topology, note, record.state_dir, _luns(record))
+
+
+def _luns(record: LabRecord) -> dict[str, str]:
+    return dict(record.san.ready["luns"]) if record.sans else {}
 
 
 async def _start_all(
-    topology: Topology, home: Home, fabric: str, previous: LabRecord | None
+    topology: Topology,
+    home: Home,
+    fabric: str,
+    previous: LabRecord | None,
+    *,
+    with_nodes: bool = True,
 ) -> LabRecord:
     """Start every process on new networks.
 
@@ -286,7 +355,7 @@ async def _start_all(
         topology, layout, Programs(), folder, fabric, supervisor.READY_TIMEOUT_S, previous
     )
     try:
-        return await launch.run()
+        return await launch.run(with_nodes=with_nodes)
     except BaseException as exc:
         with uninterrupted():
             await launch.undo()

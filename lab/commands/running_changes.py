@@ -18,18 +18,25 @@ from lab.net.relay.plan import relayed_networks
 from lab.polling import until
 from lab.process.procfs import is_running
 from lab.process.spawn import terminate
-from lab.topology.changes import Change, Kind
+from lab.topology.changes import Change, Kind, compare, settings_of
 from lab.topology.topology import Topology
 
 MIGRATIONS_TIMEOUT_S = 120.0
 
 
 def reason_to_stop(
-    record: LabRecord, stored: Topology, topology: Topology, changes: Sequence[Change]
+    record: LabRecord, stored: Topology, topology: Topology, lacking: Sequence[Change]
 ) -> str:
-    """Return why the lab must be stopped for these changes, or "" if it can keep running."""
-    if at_start := [str(change) for change in changes if change.kind is Kind.START]:
-        return "; ".join(at_start)
+    """Return why the lab must be stopped for the topology, or "" if it can keep running.
+
+    `lacking` has the START changes that no command has made.
+    """
+    changes = compare(settings_of(stored), settings_of(topology))
+    if _services(stored) != _services(topology):
+        lacking = [change for change in changes if change.kind is Kind.START]
+    removed = [change for change in changes if change.matches("nodes.* removed")]
+    if lacking or removed:
+        return "; ".join(map(str, [*lacking, *removed]))
     changes = [change for change in changes if change.kind in (Kind.LINK, Kind.NODE)]
     if not changes:
         return ""
@@ -48,6 +55,15 @@ def reason_to_stop(
         except LabError:
             return f"{listed}; the lab's relay was started by an earlier release"
     return ""
+
+
+def _services(topology: Topology) -> dict[str, object]:
+    """Return what a start derives from roles and switches, and no command sets up."""
+    return {
+        "portals": topology.networks_of_san,
+        "clients": [net for net in topology.networks if topology.role(net) == "ClusterAndClient"],
+        "has_switches": any(node.switches for node in topology.nodes.values()),
+    }
 
 
 async def update_programs(record: LabRecord, topology: Topology, note: Note) -> LabRecord:

@@ -2,22 +2,27 @@
 
 import os
 from functools import partial
+from pathlib import Path
 
 from cli.docker_commands import compose_project
-from console.frame.registry import Extension
+from console.frame.registry import Extension, Registry
 from console.live import terminal
 from console.live.extension import install
 from console.live.faults import FaultBackend
+from console.model.cells import WARN
+from console.model.panes import Note
 from lab.console_host.docker_faults import DockerFaults
 from lab.console_host.lab_faults import LabFaults
 from lab.console_host.vm_client import run_client
 from lab.containers.shared_folder import shared_lab
+from lab.deploy.applied import not_applied
 from lab.deploy.traffic import read_traffic
 from lab.home import LabRecord
 from lab.net.clients.serial_console import SerialConsole
 from lab.net.vmswitch.config import container_folder
 
 DEFAULT_PROJECT = "hvlab"
+BANNERS_MAX = 3
 
 
 def extensions(record: LabRecord | None, faults: str) -> list[Extension]:
@@ -36,8 +41,21 @@ def extensions(record: LabRecord | None, faults: str) -> list[Extension]:
     installers: list[Extension] = [
         partial(install, faults=backend, run_client=client, read_traffic=traffic)
     ]
+    if record is not None:
+        installers.append(partial(_install_banners, record.state_dir))
     if switch_folder:
         installers.append(
             partial(terminal.install, open_line=partial(SerialConsole, switch_folder))
         )
     return installers
+
+
+def _install_banners(folder: Path, registry: Registry) -> None:
+    registry.add_banner(lambda _state: not_applied_banners(folder))
+
+
+def not_applied_banners(folder: Path) -> list[Note]:
+    lines = not_applied(folder)
+    if len(lines) > BANNERS_MAX:
+        lines = [*lines[: BANNERS_MAX - 1], f"hvlab status lists all {len(lines)} changes."]
+    return [Note(WARN, line, title="Not applied by the last up") for line in lines]

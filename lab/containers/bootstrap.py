@@ -3,15 +3,21 @@
 import contextlib
 import hashlib
 import os
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
 from cli.docker_commands import compose_command, compose_project
 from cli.errors import CliError, NoApi, RequestRefused
 from cli.io.client import Client
+from cli.settled import Part
 from lab.containers.addressing import STATE
-from lab.deploy.applied import Applied, read_applied, write_applied
+from lab.containers.edited_topology import WANTED, hold_back
+from lab.containers.old_volumes import describe_old_volumes, find_old_volumes
+from lab.containers.shared_folder import HOST_VOLUMES
+from lab.deploy.applied import Applied, read_applied, replace_topology, write_applied
 from lab.deploy.applying import Applier
+from lab.deploy.cluster_remedies import find_remedy
 from lab.deploy.form_vms import Journal
 from lab.deploy.program_sources import find_changed_sources
 from lab.deploy.provisioning import Note, Provisioner, has_cluster
@@ -19,8 +25,8 @@ from lab.deploy.san import lun_ids
 from lab.deploy.settling import read_lab_missing, until_settled
 from lab.errors import LabError
 from lab.polling import Poll, until
-from lab.topology.changes import settings_of
-from lab.topology.topology import Topology
+from lab.topology.changes import Kind, compare, settings_of
+from lab.topology.topology import Topology, load_topology
 from protocol.naming import is_file_name
 
 API_TIMEOUT_S = 30.0
@@ -78,20 +84,49 @@ async def form_once(
     """
     journal = FolderJournal(progress)
     applied = None if folder is None else read_applied(folder)
-    if FINISHED in journal and applied is None:
+    is_held_back = folder is not None and (folder / WANTED).exists()
+    if FINISHED in journal and applied is None and not is_held_back:
         if folder is None or not await _has_changed_sources(url, topology):
             return
         applied = Applied(settings_of(topology))
-    await _until_started(url, topology, FIRST_START_TIMEOUT_S)
     api = Client(url, timeout_s=API_TIMEOUT_S)
+    if FINISHED not in journal and (old := await _old_volumes(api, topology)):
+        raise LabError(describe_old_volumes(_project(), topology, old))
+    await _until_started(url, topology, FIRST_START_TIMEOUT_S)
     provisioner = _provisioner(api, topology, note, journal)
     if FINISHED not in journal:
         if folder is not None and applied is not None:
             applied = await _after_first_start(provisioner, applied)
             write_applied(folder, applied)
         await _finish_first_start(provisioner)
-    if folder is not None and applied is not None:
-        await _apply_changes(provisioner, applied, folder)
+    if folder is None or (applied is None and not is_held_back):
+        return
+    await _until_recovered(provisioner)
+    if is_held_back:
+        provisioner = await _compare_held_back(provisioner, folder)
+    applied = read_applied(folder) or Applied(settings_of(provisioner.topology))
+    await _apply_changes(provisioner, applied, folder)
+
+
+def _project() -> str:
+    return compose_project(os.environ) or "hvlab"
+
+
+def _again() -> str:
+    # `restart` would return before the changes are applied.
+    return compose_command(_project(), "up", "--wait", "--force-recreate", "console")
+
+
+def _in_console() -> tuple[str, ...]:
+    return ("docker", "compose", "-p", _project(), "exec", "console")
+
+
+async def _old_volumes(api: Client, topology: Topology) -> list[str]:
+    if members := find_old_volumes(HOST_VOLUMES, topology.nodes, clusters=()):
+        with contextlib.suppress(CliError):  # without the clusters, no volume is known to be old
+            clusters = [cluster["id"] for cluster in await api.get("/clusters")]
+            return find_old_volumes(HOST_VOLUMES, members, clusters)
+    return []
 
 
 async def _has_changed_sources(url: str, topology: Topology) -> bool:
@@ -113,16 +148,40 @@ async def _after_first_start(provisioner: Provisioner, applied: Applied) -> Appl
     return applied
 
 
-async def _apply_changes(provisioner: Provisioner, applied: Applied, folder: Path) -> None:
+async def _until_recovered(provisioner: Provisioner) -> None:
     async for _ in Poll(RECOVERY_TIMEOUT_S, START_POLL_INTERVAL_S):
         with contextlib.suppress(CliError):
             missing = await read_lab_missing(provisioner.api)
-            if all(each.has_failed for each in missing):
-                break
-    project = compose_project(os.environ) or "hvlab"
-    # `restart` would return before the changes are applied.
-    again = compose_command(project, "up", "--wait", "--force-recreate", "console")
-    await Applier(provisioner, applied, partial(write_applied, folder), again).apply()
+            awaited = [each.part for each in missing if not each.has_failed]
+            if not awaited:
+                return
+            members = {row["name"] for row in await provisioner.api.nodes()}
+            without_container = members - provisioner.topology.nodes.keys()
+            if awaited == [Part.MEMBER] * len(without_container):
+                return
+
+
+async def _compare_held_back(provisioner: Provisioner, folder: Path) -> Provisioner:
+    """Add the changes that commands have made to the topology, and name those for the others."""
+    wanted = load_topology(folder / WANTED)
+    remedies = {}
+    for change in compare(settings_of(provisioner.topology), settings_of(wanted)):
+        if change.kind is Kind.FIXED:
+            remedy = await find_remedy(replace(provisioner, topology=wanted), change)
+            remedies[change.path] = remedy.describe(_again(), _in_console()) if remedy else None
+    topology = hold_back(wanted, folder, remedies)
+    replace_topology(folder, topology)
+    return replace(provisioner, topology=topology)
+
+
+async def _apply_changes(provisioner: Provisioner, applied: Applied, folder: Path) -> None:
+    topology = provisioner.topology
+    unusable = {
+        node: f"{describe_old_volumes(_project(), topology, [node])}. Then run {_again()}"
+        for node in await _old_volumes(provisioner.api, topology)
+    }
+    save = partial(write_applied, folder)
+    await Applier(provisioner, applied, save, _again(), _in_console(), unusable).apply()
 
 
 async def _finish_first_start(provisioner: Provisioner) -> None:

@@ -13,9 +13,10 @@ import os
 import re
 import shlex
 import sys
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from pathlib import Path
 
+from lab.containers.addressing import unsupported_links
 from lab.containers.complete_file import (
     FILE_VARIABLE,
     FOLDER_SERVICE,
@@ -24,9 +25,12 @@ from lab.containers.complete_file import (
     with_moved_subnets,
 )
 from lab.containers.compose_yaml import Document
-from lab.deploy.applied import read_applied
+from lab.deploy.applied import describe_problems, read_applied, write_held_back
+from lab.deploy.cluster_remedies import eviction
+from lab.deploy.remedy import ONLY_NEW_LAB
 from lab.errors import LabError
-from lab.topology.changes import Kind, compare, settings_of
+from lab.home import replace_file
+from lab.topology.changes import Change, Kind, compare, settings_of
 from lab.topology.marked_yaml import FILE_BYTES_MAX
 from lab.topology.topology import (
     VM_FILE_KEYS,
@@ -35,10 +39,18 @@ from lab.topology.topology import (
     parse_topology,
 )
 from protocol.io.text_file import read_text_file
+from protocol.windows.personalities import Personality
 
 IMAGE_FOLDER = Path("/opt/topology")
 RUN_COMMAND = "docker compose -p hvlab-run -f run.yaml run --rm --build -v .:/work"
 """Under the lab's own project name, Compose would call the lab's containers orphans."""
+
+IN_CONSOLE = ("docker", "compose", "exec", "console")
+WANTED = "wanted.yaml"
+"""The edited topology in the lab's folder, while some of it is held back."""
+
+Remedies = Mapping[tuple[str, ...], str | None]
+"""The advice for changes, by their paths. None means that the cluster has the change."""
 
 
 def store_in_image(environ: Mapping[str, str], compose_folder: Path, image_folder: Path) -> None:
@@ -56,10 +68,22 @@ def store_in_image(environ: Mapping[str, str], compose_folder: Path, image_folde
     edited = _with_original_paths(parse_topology(text, name), original)
     if changes := _container_changes(original, edited):
         raise LabError(
-            f"{name} needs other containers ({changes}). Write the Compose file again, and then "
-            f"run docker compose up --remove-orphans:\n\n    {_rewrite_command(name, edited)}\n"
+            f"{name} needs other containers ({changes}). {_eviction_advice(original, edited)}"
+            "Write the Compose file again, and then run docker compose up --remove-orphans:"
+            f"\n\n    {_rewrite_command(name, edited)}\n"
         )
     (image_folder / _stored_name(environ)).write_text(dump_topology(edited), encoding="utf-8")
+
+
+def _eviction_advice(original: Topology, edited: Topology) -> str:
+    lines = [
+        shlex.join((*IN_CONSOLE, *command))
+        for node in original.members
+        if node not in edited.nodes
+        for command in eviction(node, is_up=True)
+    ]
+    commands = "".join(f"    {line}\n" for line in lines)
+    return commands and f"If the lab runs, first evict the removed nodes:\n\n{commands}\n"
 
 
 def topology_to_start(
@@ -83,30 +107,70 @@ def topology_to_start(
     return with_moved_subnets(parse_topology(text, name), environ)
 
 
-def without_fixed_changes(wanted: Topology, lab_folder: Path) -> tuple[Topology, list[str]]:
-    """Keep the stored sections of which an existing lab cannot follow a change.
+def hold_back(wanted: Topology, lab_folder: Path, remedies: Remedies | None = None) -> Topology:
+    """Return the topology to run, and record in the folder what it lacks of `wanted`.
 
-    The build cannot refuse those, since it does not know whether the lab exists. Return the
-    topology to run, and a sentence for each change that it lacks.
+    The build cannot refuse a change that an existing lab cannot follow, since it does not know
+    whether the lab exists. The console calls this again with `remedies`, once the cluster runs.
     """
+    remedies = remedies or {}
+    made = [path for path, remedy in remedies.items() if remedy is None]
+    topology = _without_fixed_changes(wanted, lab_folder, made)
+    changes = compare(settings_of(topology), settings_of(wanted))
+    lines = describe_problems(
+        (change, remedies.get(change.path) or _why_held_back(change, made)) for change in changes
+    )
+    lines += [
+        f"the delay, loss or half duplex of {link}: containers do not emulate them"
+        for link in unsupported_links(topology)
+    ]
+    write_held_back(lab_folder, lines)
+    if changes:
+        replace_file(lab_folder / WANTED, dump_topology(wanted))
+    else:
+        (lab_folder / WANTED).unlink(missing_ok=True)
+    return topology
+
+
+def _why_held_back(change: Change, made: Collection[tuple[str, ...]]) -> str:
+    if change.kind is Kind.FIXED and change.path not in made:
+        return ONLY_NEW_LAB.describe(again="")
+    return "it goes with another change that was not applied"
+
+
+def _without_fixed_changes(
+    wanted: Topology, lab_folder: Path, made: Collection[tuple[str, ...]]
+) -> Topology:
     path = lab_folder / "topology.yaml"
     if not path.exists():
-        return wanted, []
+        return wanted
     stored = parse_topology(path.read_text(encoding="utf-8"), str(path))
     applied = read_applied(lab_folder)
     changes = compare(applied.settings if applied else settings_of(stored), settings_of(wanted))
     topology = wanted
-    for section in dict.fromkeys(change.path[0] for change in changes if change.kind is Kind.FIXED):
+    for change in changes:
+        if change.kind is not Kind.FIXED or change.path in made:
+            continue
         with contextlib.suppress(LabError):  # the rest of the file needs the change
-            reverted = topology.model_copy(update={section: getattr(stored, section)})
-            candidate = parse_topology(dump_topology(reverted))
+            candidate = parse_topology(dump_topology(_reverted(topology, stored, change)))
             if not _container_changes(candidate, wanted):
                 topology = candidate
-    return topology, [
-        f"{change}: an existing lab cannot follow all edits of {change.path[0]}. Undo them, or "
-        "start a new lab"
-        for change in compare(settings_of(topology), settings_of(wanted))
-    ]
+    return topology
+
+
+def _reverted(topology: Topology, stored: Topology, change: Change) -> Topology:
+    """Return the topology with the stored value of the changed section, or key of a node."""
+    section = change.path[0]
+    update = {section: getattr(stored, section)}
+    if change.matches("nodes.*.*") and change.path[1] in stored.nodes:
+        name, key = change.path[1:3]
+        node = topology.nodes[name].model_copy(update={key: getattr(stored.nodes[name], key)})
+        update["nodes"] = {**topology.nodes, name: node}
+    timing = topology.timing
+    default_threshold = Personality(topology.personality).heartbeat_threshold
+    if section == "personality" and timing.threshold == default_threshold:
+        update["timing"] = timing.model_copy(update={"threshold": stored.timing.threshold})
+    return topology.model_copy(update=update)
 
 
 def _stored_name(environ: Mapping[str, str]) -> str:

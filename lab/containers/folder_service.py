@@ -14,14 +14,13 @@ from functools import partial
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from lab.containers.addressing import STATE, build_layout, unsupported_links
+from lab.containers.addressing import STATE, build_layout
 from lab.containers.complete_file import supervised_commands
 from lab.containers.compose_file import SECRET_FOLDER, WITNESS, witness_folder
-from lab.containers.edited_topology import IMAGE_FOLDER, topology_to_start, without_fixed_changes
+from lab.containers.edited_topology import IMAGE_FOLDER, hold_back, topology_to_start
 from lab.containers.record import empty_record, with_programs
 from lab.containers.shared_folder import (
     FOLDER,
-    HELD_BACK,
     HOST_VOLUMES,
     REMOVE_COMMAND,
     SECRET_LINK,
@@ -87,12 +86,7 @@ def main() -> None:
     warn = partial(short_log.log, level="warning")
     try:
         topology = topology_to_start(os.environ, IMAGE_FOLDER, FOLDER, warn)
-        topology, held_back = without_fixed_changes(topology, FOLDER)
-        held_back += [
-            f"the delay, loss or half duplex of {link}: containers do not emulate them"
-            for link in unsupported_links(topology)
-        ]
-        (FOLDER / HELD_BACK).write_text("\n".join(held_back), encoding="utf-8")
+        topology = hold_back(topology, FOLDER)
         prepare(topology, os.environ["HVLAB_API"])
     except LabError as error:
         sys.exit(f"hvlab: {error}")

@@ -4,7 +4,6 @@ A container that has started waits until the cluster has settled. After that its
 counts: Compose does not wait for a container that turns unhealthy, but fails.
 """
 
-import contextlib
 import math
 import time
 from collections.abc import Callable, Sequence
@@ -13,7 +12,7 @@ from pathlib import Path
 from cli.errors import CliError
 from cli.io.client import Client
 from cli.settled import Missing, Part, describe
-from lab.containers.shared_folder import FOLDER, HELD_BACK
+from lab.containers.shared_folder import FOLDER
 from lab.deploy.applied import not_applied
 from lab.deploy.settling import read_lab_missing
 from lab.polling import Poll
@@ -44,10 +43,8 @@ async def until_ready(api: Client, log: Callable[[str], None], folder: Path = FO
             missing = f"the coordinator: {str(error).rstrip('.')}"
         if not missing:
             problems = not_applied(folder)
-            with contextlib.suppress(FileNotFoundError):
-                problems += (folder / HELD_BACK).read_text(encoding="utf-8").splitlines()
             for problem in problems:
-                log(f"Not applied: {problem}.")
+                log(f"Not applied: {problem}")
             log("The lab runs, but differs from its topology." if problems else "The lab is ready.")
             return
         if missing != logged:

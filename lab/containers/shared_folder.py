@@ -31,8 +31,6 @@ if TYPE_CHECKING:
 FOLDER = Path("/var/lib/hvlab/lab-folder")
 HOST_VOLUMES = Path("/var/lib/hvlab-hosts")
 SECRET_LINK = "cluster-secret"
-HELD_BACK = "held-back"
-"""A file with a line for each part of the topology that the programs do not follow."""
 
 REPLY_TIMEOUT_S = 15.0
 HITS_TIMEOUT_S = 3.0

@@ -1,13 +1,15 @@
 """Give an existing cluster the changes of its topology. Its programs already run with them.
 
-Only edited keys are touched, so what commands have changed elsewhere stays. Each change is recorded
-once it is applied, and is idempotent until then. Nothing here deletes or stops anything.
+Only edited keys are touched, so what commands have changed elsewhere stays. A change that the
+cluster already has counts as applied. Each change is recorded once it is applied, and is idempotent
+until then. Nothing here deletes or stops anything: for that, the user gets a `Remedy`.
 """
 
+import asyncio
 import contextlib
 import shlex
 from collections.abc import Awaitable, Callable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any
 
@@ -16,27 +18,44 @@ from cli.io.client import Client
 from cli.paths import path
 from coordinator.store.group_properties import GROUP, RESOURCE
 from coordinator.store.group_rows import CONFIGURATION, MACHINE, default_name
-from lab.deploy.applied import Applied
+from lab.deploy.applied import Applied, describe_problems
+from lab.deploy.cluster_remedies import find_remedy
+from lab.deploy.disk_remedies import DISK_KEYS, find_vhd, vhd_remedy
 from lab.deploy.form_disks import with_retry
 from lab.deploy.program_sources import REBUILT, find_changed_sources, read_files
 from lab.deploy.provisioning import CONTENT_STEPS, Provisioner
+from lab.deploy.remedy import Command, Remedy, by_commands, hvlab
+from lab.deploy.vm_remedies import (
+    ONLY_NEW_VM,
+    EditedVm,
+    find_renames,
+    has_value,
+    removal,
+    replacement,
+    vm_remedy,
+    while_off,
+)
 from lab.errors import LabError
 from lab.polling import until
-from lab.topology.changes import Change, Kind, compare, settings_of, with_change
+from lab.topology.changes import Change, Kind, Settings, compare, settings_of, with_change
 from lab.topology.roles import ROLE_KEYS
 from lab.topology.rules import rule_requests, sites_of
 from lab.topology.san import volume_names
 from lab.topology.topology import Topology
 from protocol.api.vms import Vm
+from protocol.disks import DiskRole
 from protocol.error_codes import ErrorCode
+from protocol.errors import Refused
 from protocol.names import VmName
 from protocol.naming import NameIndex, same_name
 from protocol.vm_settings.host import CLUSTER_DEFAULTS, HOST_SETTINGS
 from protocol.vm_settings.table import SETTINGS
+from protocol.windows.personalities import Personality
 
 JOIN_TIMEOUT_S = 60.0
 HEARTBEAT_PROPERTIES = {"delay": "SameSubnetDelay", "threshold": "SameSubnetThreshold"}
 STEPS_WITHOUT_VMS = ("add_disks", "set_sites", "create_rules", "pause_nodes")
+RULE_COMMANDS = {"affinity_rules": "affinity", "group_sets": "group-set"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,6 +67,12 @@ class Applier:
     save: Callable[[Applied | None], None]
     again: str
     """The command that makes the next attempt."""
+
+    prefix: Command = ()
+    """The words that run an advised command where the lab is."""
+
+    unusable_nodes: Mapping[str, str] = field(default_factory=dict)
+    """Why a new node cannot join, with the remedy."""
 
     @property
     def _api(self) -> Client:
@@ -61,6 +86,7 @@ class Applier:
         """Return the changes that were applied. The others are in `applied.problems`."""
         applied = self.applied
         await self._forget_absent_vms()
+        adopted = await self._adopt_existing()
         changes = self._changes()
         changes += await self._changed_sources({change.path for change in changes})
         changes.sort(key=_rank)
@@ -73,13 +99,15 @@ class Applier:
             try:
                 await step(self, change)
             except (CliError, LabError) as error:
-                problems.append(f"{change}: {str(error).rstrip('.')}")
+                problems.append((change, str(error).rstrip(".")))
                 continue
             if step is not Applier._create_vm:  # that records the settings with which it began
                 applied.settings = with_change(applied.settings, change)
             self.save(applied)
             done.append(change)
-        applied.problems = problems
+        for section, name in adopted & {change.path[:2] for change, _ in problems}:
+            del applied.settings[section][name]  # so that the edit can still be undone
+        applied.problems = describe_problems(problems)
         self.save(applied if problems or applied.warnings else None)
         return done
 
@@ -112,7 +140,8 @@ class Applier:
         return (
             f"{name} keeps the old image, because that shares a disk with its data. To keep the "
             "data, add a VM of another name for the new image. To give it up, run "
-            f"{_command('vm stop', name)}, {_command('vm delete', name)} and {self.again}"
+            f"{self._command('vm shut-down', name)}, {self._command('vm delete', name)} and "
+            f"{self.again}"
         )
 
     async def _forget_absent_vms(self) -> None:
@@ -121,8 +150,54 @@ class Applier:
         for name in {*applied.unfinished_vms, *applied.replaceable_vms}:
             if await self._find_vm(name) is None:
                 applied.settings.get("vms", {}).pop(name, None)
+                for section in RULE_COMMANDS:  # the new VM has yet to join its rules
+                    for rule in applied.settings.get(section, {}).values():
+                        if name in rule.get("groups", ()):
+                            rule["groups"].remove(name)
                 applied.unfinished_vms = [vm for vm in applied.unfinished_vms if vm != name]
         applied.replaceable_vms = []
+
+    async def _adopt_existing(self) -> set[tuple[str, ...]]:
+        """Take in what the file has gained and the cluster already has.
+
+        A renamed VM keeps its settings. Return the paths of the others, whose keys count as edited.
+        """
+        adopted = set[tuple[str, ...]]()
+        renames = self._renames()
+        settings = self.applied.settings
+        for change in compare(settings, settings_of(self._topology)):
+            if change.verb != "added" or change.path[0] not in ("vms", "vhds", *RULE_COMMANDS):
+                continue
+            section, name = change.path
+            if not await self._exists(section, name):
+                continue
+            known = settings.setdefault(section, {})
+            old = renames.get(name) if section == "vms" else None
+            if old is not None and await self._is_renamed(old, name):
+                known[name] = known.pop(old)
+            elif old is None or not same_name(old, name):
+                known[name] = {}
+                adopted.add(change.path)
+        return adopted
+
+    async def _is_renamed(self, old: str, new: str) -> bool:
+        # A folder keeps the first name. If that is the new one, this may well be another VM.
+        is_other = (await self._require_vm(new))["folder"] == new and not same_name(old, new)
+        return not is_other and old not in await self._vm_names()
+
+    async def _exists(self, section: str, name: str) -> bool:
+        rows = await self._api.get(_route(section))
+        if section == "vhds":
+            return find_vhd(name, rows) is not None
+        return name in NameIndex(row["name"] for row in rows)
+
+    def _command(self, words: str, vm: str) -> str:
+        return shlex.join((*self.prefix, *hvlab(words, vm)))
+
+    def _advise(self, remedy: Remedy | None) -> None:
+        """Raise LabError with the remedy, unless the change needs none."""
+        if remedy is not None:
+            raise LabError(remedy.describe(self.again, self.prefix))
 
     def _tell(self, message: str) -> None:
         self.provisioner.note(f"{self._topology.name}: {message}")
@@ -133,21 +208,19 @@ class Applier:
 
     async def _leave_to_programs(self, change: Change) -> None:
         if change.kind is Kind.FIXED:
-            await self._refuse(change)
+            await self._compare_cluster(change)
 
-    async def _refuse(self, _change: Change) -> None:
-        raise LabError("only a new lab takes this from the file: undo the edit")
-
-    async def _require_gone(self, change: Change) -> None:
-        section, name = change.path
-        if name in NameIndex(row["name"] for row in await self._api.get(_route(section))):
-            raise LabError("up deletes nothing: remove it from the cluster, or undo the edit")
+    async def _compare_cluster(self, change: Change) -> None:
+        self._advise(await find_remedy(self.provisioner, change))
 
     # ---- The cluster and its networks
 
     async def _set_property(self, change: Change) -> None:
         section, key = change.path
         name = HEARTBEAT_PROPERTIES[key] if section == "timing" else key
+        personality = self.applied.settings.get("personality", Personality.R2008.value)
+        if change.matches("timing.threshold") and personality != self._topology.personality:
+            raise LabError("its default depends on the personality, which was not applied")
         timing = self._topology.timing
         values = {row["name"]: row["default"] for row in await self._api.get("/cluster/properties")}
         values["Name"] = self._topology.name
@@ -181,6 +254,8 @@ class Applier:
         await self._leave_to_programs(change)
         if name not in self._topology.members:
             return
+        if name in self.unusable_nodes:
+            raise LabError(self.unusable_nodes[name])
         if name not in await self._members():
             await with_retry(partial(self._api.post, "/nodes", {"node": name}))
         await until(f"{name} did not come up", partial(self._takes_vms, name), JOIN_TIMEOUT_S)
@@ -219,7 +294,7 @@ class Applier:
         san = self._topology.san
         assert san is not None
         if change.before is not None and change.now != "volume":
-            raise LabError("up takes no disk out of use: undo the edit")
+            await self._require_out_of_use(change)
         luns = [lun for lun in san.luns if change.path[2:3] in ((), (lun.name,))]
         await self._provisioner_with(san=san.model_copy(update={"luns": luns})).add_disks()
         actual = {row["disk_id"]: row["name"] for row in await self._api.get("/volumes")}
@@ -227,6 +302,14 @@ class Applier:
             name = actual.get(self.provisioner.luns[lun], expected)
             if name != expected:
                 self._tell(f"the volume on {lun} is {name}, and would be {expected} in a new lab")
+
+    async def _require_out_of_use(self, change: Change) -> None:
+        for row in await self._api.get("/disks"):
+            if row["id"] == self.provisioner.luns[change.path[2]] and row["clustered"]:
+                commands = [hvlab("csv remove", row["volume"])] if row["volume"] else []
+                if change.now is None and row["role"] != DiskRole.WITNESS.value:
+                    commands.append(hvlab("disk remove", row["name"]))
+                self._advise(by_commands(commands))
 
     async def _name_volume(self, change: Change) -> None:
         lun = change.path[2]
@@ -239,22 +322,47 @@ class Applier:
         location = change.path[1]
         await self._provisioner_with(vhds={location: self._topology.vhds[location]}).create_vhds()
 
+    async def _compare_vhd(self, change: Change) -> None:
+        location = change.path[1]
+        row = find_vhd(location, await self._api.get("/vhds"))
+        self._advise(vhd_remedy(change.path[-1], self._topology.vhds.get(location), row))
+
     # ---- VMs
+
+    async def _vm_names(self) -> list[str]:
+        return [row["name"] for row in await self._api.vms()]
+
+    def _renames(self) -> dict[str, str]:
+        before = self.applied.settings.get("vms", {})
+        if before.keys() <= self._topology.vms.keys():
+            return {}
+        return find_renames(before, settings_of(self._topology).get("vms", {}))
+
+    async def _require_renamed(self, name: str) -> None:
+        """Keep a blank VM from taking the place of one that only the file has renamed."""
+        for new, old in self._renames().items():
+            if name in (old, new) and old in await self._vm_names():
+                reason = f"{new} seems to be {old}. If it is not, remove {old} in a separate edit"
+                self._advise(Remedy(f"{reason}. If it is", [hvlab("vm rename", old, new)]))
+
+    def _settings_of_vm(self, name: str) -> Settings:
+        alone = self._topology.model_copy(update={"vms": {name: self._topology.vms[name]}})
+        settings: Settings = settings_of(alone)["vms"][name]
+        return settings
 
     async def _find_vm(self, name: str) -> Vm | None:
         return next((row for row in await self._api.vms() if same_name(row["name"], name)), None)
 
     async def _require_vm(self, name: str) -> Vm:
         if (row := await self._find_vm(name)) is None:
-            raise LabError("the VM has been deleted or renamed: remove it from the file")
+            raise LabError("the VM has been deleted or renamed: do the same in the file")
         return row
 
     async def _create_vm(self, change: Change) -> None:
         name = change.path[1]
         applied = self.applied
         if name not in applied.unfinished_vms:
-            if await self._find_vm(name) is not None:
-                raise LabError("the cluster has another VM of this name: rename one of them")
+            await self._require_renamed(name)
             applied.unfinished_vms.append(name)
             applied.settings = with_change(applied.settings, change)
             self.save(applied)
@@ -264,15 +372,22 @@ class Applier:
 
     async def _set_vm(self, change: Change) -> None:
         name, key = change.path[1:3]
-        await self._require_vm(name)
+        row = await self._require_vm(name)
         vm = self._topology.vms[name]
         before = self.applied.settings["vms"][name]
-        now = settings_of(self._topology.model_copy(update={"vms": {name: vm}}))["vms"][name]
+        now = self._settings_of_vm(name)
         edited = {
             other: SETTINGS[other].default if value is None else value
             for other, value in vm
             if other in SETTINGS and before.get(other) != now.get(other)
         }
+        edited = {
+            other: edited[other] for other in edited if not has_value(row, other, edited[other])
+        }
+        if vm.adapters is not None:
+            edited.pop("switch", None)  # they have taken its place
+        if key not in edited:
+            return
         if len(edited) > 1:  # some are valid only together, such as the limits of dynamic memory
             with contextlib.suppress(RequestRefused):
                 await self._api.patch(path("vms", name), edited)
@@ -292,13 +407,18 @@ class Applier:
         else:
             await self._patch_vm(change, {key: {entry: change.now}})
 
-    async def _advise_new_image(self, change: Change) -> None:
-        if change.before is None or change.now is None:
-            await self._advise_replacement(change)
+    async def _compare_image(self, change: Change) -> None:
+        from lab.oci.convert import is_source_of  # deferred: few labs need it
+
         name = change.path[1]
-        await self._require_vm(name)
-        self.applied.replaceable_vms.append(name)
-        raise LabError(f"only a new VM takes this from the file: {self._image_advice(name)}")
+        row = await self._require_vm(name)
+        disk = row["disk_image"] if row.get("container_image") else None
+        if change.now is None and disk is None:
+            return
+        with contextlib.suppress(Refused):  # the image cannot be read
+            if change.now and disk and await asyncio.to_thread(is_source_of, change.now, disk):
+                return
+        await self._advise_replacement(change)
 
     async def _patch_vm(self, change: Change, body: dict[str, Any]) -> None:
         name = change.path[1]
@@ -306,12 +426,14 @@ class Applier:
             await self._api.patch(path("vms", name), body)
         except RequestRefused as refusal:
             if refusal.code == ErrorCode.FIXED_SETTING:
+                if "version" in body:
+                    await self._advise_upgrade(change)
                 await self._advise_replacement(change)
             if refusal.code != ErrorCode.VM_ON:
                 raise
             raise LabError(
-                f"the VM must be off: run {_command('vm shut-down', name)}, {self.again} and "
-                f"{_command('vm start', name)}. Its disks are kept"
+                f"the VM must be off: run {self._command('vm shut-down', name)}, {self.again} "
+                f"and {self._command('vm start', name)}. Its disks are kept"
             ) from refusal
 
     async def _set_role(self, change: Change) -> None:
@@ -327,35 +449,47 @@ class Applier:
         value = default if change.now is None else change.now
         await self._api.patch(route, {"settings": {key: value}})
 
-    async def _require_node(self, change: Change) -> None:
-        name = change.path[1]
+    async def _compare_vm(self, change: Change) -> None:
+        name, key = change.path[1:3]
         row = await self._require_vm(name)
-        if change.now not in (None, row["node"]):
-            move = _command("migrate" if row["running"] else "vm move", name)
-            raise LabError(f"up moves no VM: run {move} --to {change.now}")
-
-    async def _require_power(self, change: Change) -> None:
-        name = change.path[1]
-        should_run = self._topology.vms[name].start
-        if ((await self._require_vm(name))["wish"] == "on") != should_run:
-            command = _command("vm start" if should_run else "vm stop", name)
-            raise LabError(f"up starts and stops no existing VM: run {command}")
+        tree = await self._api.get(path("vms", name, "checkpoints"))
+        edited = EditedVm(
+            before=self.applied.settings["vms"][name],
+            now=self._settings_of_vm(name),
+            wanted=self._topology.vms[name],
+            row=row,
+            checkpoints=[checkpoint["name"] for checkpoint in tree["checkpoints"]],
+            volumes=[volume["name"] for volume in await self._api.get("/volumes")],
+        )
+        remedy = vm_remedy(key, edited)
+        if remedy is ONLY_NEW_VM:
+            await self._advise_replacement(change)
+        self._advise(remedy)
 
     async def _require_deleted(self, change: Change) -> None:
         name = change.path[1]
-        if await self._find_vm(name) is not None:
-            raise LabError(f"up deletes no VM: undo the edit, or run {_command('vm delete', name)}")
+        await self._require_renamed(name)
+        if (row := await self._find_vm(name)) is not None:
+            self._advise(removal(row))
+
+    async def _advise_upgrade(self, change: Change) -> None:
+        name = change.path[1]
+        versions = (await self._api.get("/cluster"))["release"]["vm_versions"]
+        if change.now in versions[-1:]:
+            self._advise(while_off(await self._require_vm(name), [hvlab("vm upgrade", name)]))
 
     async def _advise_replacement(self, change: Change) -> None:
         name = change.path[1]
-        await self._require_vm(name)
         self.applied.replaceable_vms.append(name)
-        raise LabError(
-            "only a new VM takes this from the file: undo the edit, or give up the VM and its "
-            f"data with {_command('vm delete', name)} and run {self.again}"
-        )
+        self._advise(replacement(name, await self._vm_names()))
 
     # ---- Affinity rules and group sets
+
+    async def _require_rule_gone(self, change: Change) -> None:
+        section, name = change.path
+        if await self._exists(section, name):
+            delete = hvlab(RULE_COMMANDS[section], "delete", name)
+            self._advise(Remedy("up deletes no rule", [delete]))
 
     async def _create_rule(self, change: Change) -> None:
         """Create a rule or a set, and before it the new sets that it may depend on."""
@@ -375,11 +509,11 @@ class Applier:
         section, name, key = change.path
         value = getattr(self._topology, section)[name].model_dump(mode="json")[key]
         body = {key: value}
+        rows = [row for row in await self._api.get(_route(section)) if same_name(row["name"], name)]
+        if any(row.get(key) == value for row in rows):
+            return
         if isinstance(value, list):
-            rows = await self._api.get(_route(section))
-            members = NameIndex(
-                member for row in rows if same_name(row["name"], name) for member in row[key]
-            )
+            members = NameIndex(member for row in rows for member in row[key])
             before = change.before or []
             added = [member for member in value if member not in before]
             removed = [member for member in before if member not in NameIndex(value)]
@@ -398,28 +532,32 @@ _STEPS: Mapping[str, Callable[[Applier, Change], Awaitable[None]]] = {
     "migration_networks": Applier._set_migration_networks,
     "nodes.* added": Applier._add_node,
     "nodes reordered": Applier._leave_to_programs,
-    "nodes.* removed": Applier._require_gone,
     **{f"nodes.*.{key}": Applier._set_node for key in ("weight", *HOST_SETTINGS)},
+    "nodes.*.switch_types": Applier._compare_cluster,
+    "nodes.*.uplinks": Applier._compare_cluster,
     "san added": Applier._add_luns,
     "san.luns.*.use": Applier._add_luns,
     "san.luns.* added": Applier._add_luns,
     "san.luns.*.folder": Applier._name_volume,
     "vhds.* added": Applier._create_vhd,
-    "vhds": Applier._refuse,
+    "vhds": Applier._compare_vhd,
     **{f"vms.*.{key}": Applier._set_vm for key in SETTINGS},
     **{f"vms.*.{key}": Applier._set_role for key in ROLE_KEYS},
     **{f"vms.*.{key}": Applier._set_program for key in ("env", "command", "files")},
-    "vms.*.container_image": Applier._advise_new_image,
-    "vms.*.node": Applier._require_node,
-    "vms.*.start": Applier._require_power,
+    "vms.*.container_image": Applier._compare_image,
+    # The advice is followed in this order too: a later command changes what earlier ones rely on.
+    **{
+        f"vms.*.{key}": Applier._compare_vm
+        for key in (*DISK_KEYS, "adapters", "checkpoints", "volume", "local", "node")
+    },
     "vms.* added": Applier._create_vm,
     "vms.* removed": Applier._require_deleted,
-    "vms": Applier._advise_replacement,
+    "vms": Applier._compare_vm,
     "affinity_rules.* added": Applier._create_rule,
-    "affinity_rules.* removed": Applier._require_gone,
+    "affinity_rules.* removed": Applier._require_rule_gone,
     "affinity_rules": Applier._set_rule,
     "group_sets.* added": Applier._create_rule,
-    "group_sets.* removed": Applier._require_gone,
+    "group_sets.* removed": Applier._require_rule_gone,
     "group_sets": Applier._set_rule,
 }
 """In running order. A change takes the first step whose pattern it matches."""
@@ -433,7 +571,3 @@ def _rank(change: Change) -> int:
 
 def _route(section: str) -> str:
     return path(section.replace("_", "-"))
-
-
-def _command(words: str, vm: str) -> str:
-    return f"hvlab {words} {shlex.quote(vm)}"

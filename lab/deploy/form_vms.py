@@ -50,16 +50,16 @@ async def create_vhds(api: Client, topology: Topology) -> None:
     if not topology.vhds:
         return
     existing = {
-        _path_key(location)
+        path_key(location)
         for row in await api.get("/vhds")
         for location in (row["full_path"], f"{row['volume']}/{row['path']}")
     }
     for location, vhd in topology.vhds.items():
-        if _path_key(location) not in existing:
+        if path_key(location) not in existing:
             await api.post("/vhds", {"path": location, **vhd.model_dump()})
 
 
-def _path_key(location: str) -> str:
+def path_key(location: str) -> str:
     return file_key(location.replace("\\", "/"))
 
 

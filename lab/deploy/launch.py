@@ -251,7 +251,8 @@ class Launch:
         if topology.san is None:  # a start that was to add one has failed
             self.record = dataclasses.replace(self.record, sans=())
 
-    async def run(self) -> LabRecord:
+    async def run(self, *, with_nodes: bool = True) -> LabRecord:
+        """Without nodes, the cluster's configuration can be read, and no VM starts."""
         self.folder.chmod(0o700)  # a copied or unpacked folder may have lost its mode
         if not self.record.topology_path.exists():
             replace_file(self.record.topology_path, dump_topology(self.topology))
@@ -268,6 +269,8 @@ class Launch:
         coordinators = await self._start_coordinators(urls)
         if relay is not None:  # started in parallel; agents need it to reach their peers
             await wait_until_ready(relay, self.ready_within_s)
+        if not with_nodes:
+            return self.record
         spawned = [
             self._spawn_agent(
                 node,

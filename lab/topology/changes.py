@@ -5,6 +5,7 @@ The comparison reads the models' dumps, so it also finds a key that `_KINDS` doe
 
 import enum
 import json
+import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any, TypeVar
@@ -33,7 +34,7 @@ class Kind(enum.Enum):
     """They read it when they start."""
 
     FIXED = enum.auto()
-    """An existing lab cannot follow it."""
+    """An existing lab cannot follow it, unless a command has made it in the cluster."""
 
 
 _KINDS = {
@@ -45,6 +46,8 @@ _KINDS = {
             "isos.* added",
             "migration_networks",
             "networks.*.display_name",
+            "nodes.*.switch_types",
+            "nodes.*.uplinks.*.networks",
             "nodes.*.weight",
             *(f"nodes.*.{key}" for key in HOST_SETTINGS),
             "not_carried_over",
@@ -207,4 +210,6 @@ def _is_at(path: tuple[str, ...], pattern: str) -> bool:
 
 
 def _show(value: Any) -> str:
+    if isinstance(value, str) and re.fullmatch(r"\d+\.\d{6}s", value):
+        value = f"{float(value.removesuffix('s')) * 1000:g}ms"
     return "the default" if value is None else json.dumps(value)

@@ -480,7 +480,7 @@ def parse_topology(
     except pydantic.ValidationError as exc:
         errors = exc.errors(include_url=False)
         first = min(errors, key=lambda error: document.line(_place(error)))
-        raise document.error(*_problem(first)) from None
+        raise document.error(*_problem(_misspelling_of(first, errors) or first)) from None
     if problems := list(check(topology)):
         raise document.error(*min(problems, key=lambda problem: document.line(problem[0])))
     return topology
@@ -656,6 +656,19 @@ def _matches(pattern: str | int, word: str | int) -> bool:
 
 def _place(error: Any) -> KeyPath:
     return tuple(part for part in error["loc"] if part not in ("[key]", MAPPING_TAG, LIST_TAG))
+
+
+def _misspelling_of(error: Any, errors: list[Any]) -> Any:
+    """Return the error about an unknown key, if that is why `error` misses a key."""
+    if error["type"] != "missing":
+        return None
+    *parent, key = _place(error)
+    unknown = {
+        str(_place(other)[-1]): other
+        for other in errors
+        if other["type"] == "extra_forbidden" and list(_place(other)[:-1]) == parent
+    }
+    return unknown.get(closest_match(str(key), list(unknown)) or "")
 
 
 def _problem(error: Any) -> tuple[KeyPath, str]:

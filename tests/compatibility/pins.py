@@ -45,6 +45,12 @@ CORRECTED = {
         "1131 info": "1128 info",
         "20417 info": "20413 info",
     },
+    "live-without-san": {
+        # An unchanged `up` succeeds. One that the running lab cannot follow keeps these codes.
+        "up topology.yaml: exits with 1 and lab-running": (
+            "up topology.yaml --strict: exits with 1 and lab-running"
+        ),
+    },
 }
 """Pinned lines that were wrong results, and what is required instead. The changelog lists each."""
 

@@ -12,7 +12,7 @@ import uvloop
 
 from cli.errors import EXIT_OK, CliError
 from cli.io.runner import LiveRunner, invoke
-from lab.commands.labs import find_api
+from lab.commands.labs import find_api, find_not_applied
 from lab.commands.program import program
 from lab.errors import LabError
 from lab.home import Home
@@ -67,7 +67,8 @@ class Cli:
         os.environ.update(self.env)
         try:
             with contextlib.redirect_stdout(out), contextlib.redirect_stderr(err):
-                code = invoke(program, args, LiveRunner(find_api, timeout_s=0.2), KNOWN)
+                runner = LiveRunner(find_api, find_not_applied=find_not_applied, timeout_s=0.2)
+                code = invoke(program, args, runner, KNOWN)
         finally:
             os.environ.clear()
             os.environ.update(before)

@@ -285,7 +285,7 @@ def without_san(cli, folder):
         cli.fails(f"{kind} show nothing")
     for line in ("cluster get Nothing", "cluster set SameSubnetDelay=1", "fault kill nothing"):
         cli.fails(line)
-    for line in ("why 999", "migrate a --policy nothing", "up topology.yaml"):
+    for line in ("why 999", "migrate a --policy nothing", "up topology.yaml --strict"):
         cli.fails(line)
     _migration_in_progress(cli, lab["api"])
     run_all(cli, "events\ncluster backup backup.sqlite")

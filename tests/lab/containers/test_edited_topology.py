@@ -7,9 +7,10 @@ import pytest
 import yaml
 
 from hvlab._paths import ROOT
+from lab.console_host.extensions import not_applied_banners
 from lab.containers.complete_file import compose_text
-from lab.containers.edited_topology import store_in_image, topology_to_start, without_fixed_changes
-from lab.deploy.applied import replace_topology
+from lab.containers.edited_topology import hold_back, store_in_image, topology_to_start
+from lab.deploy.applied import not_applied, replace_topology
 from lab.errors import LabError
 from lab.topology.topology import load_topology
 
@@ -76,6 +77,7 @@ def test_variables_move_the_subnets(checkout):
     ("old", "new", "message"),
     [
         ("coordinator:", "  node5:\ncoordinator:", r"(?s)new: node5.*--output compose\.yaml"),
+        ("  node4:", "  # node4:", "hvlab node evict node4"),
         ("10.0.2.0", "10.0.9.0", "changed: .*network migration"),
         ("memory: 128MiB", "memory: much", "topology.yaml.*much"),
     ],
@@ -106,10 +108,32 @@ def test_existing_lab_starts_without_the_changes_that_it_cannot_follow(checkout,
     possible = load_topology(checkout.file)
     checkout.edit(*edit)
 
-    topology, (problem,) = without_fixed_changes(load_topology(checkout.file), checkout.folder)
+    topology = hold_back(load_topology(checkout.file), checkout.folder)
 
     assert topology == possible
+    (problem,) = not_applied(checkout.folder)
     assert edit[1].split()[-1] in problem
+
+
+def test_refused_personality_keeps_the_threshold(checkout):
+    stored = load_topology(checkout.file)
+    replace_topology(checkout.folder, stored)
+    checkout.edit("vms:", "personality: 2022\nvms:")
+
+    assert hold_back(load_topology(checkout.file), checkout.folder) == stored
+
+
+def test_change_is_held_back_and_shown_until_a_command_has_made_it(checkout):
+    stored = load_topology(checkout.file)
+    replace_topology(checkout.folder, stored)
+    checkout.edit("quorum: {", "quorum: {mode: DiskOnly, ")
+    wanted = load_topology(checkout.file)
+
+    assert hold_back(wanted, checkout.folder, {("quorum", "mode"): "run this"}) == stored
+    (banner,) = not_applied_banners(checkout.folder)
+    assert banner.text.endswith("run this")
+    assert hold_back(wanted, checkout.folder, {("quorum", "mode"): None}) == wanted
+    assert not not_applied_banners(checkout.folder)
 
 
 def test_relative_paths_stay_those_of_the_host(checkout):

@@ -144,9 +144,9 @@ def test_what_commands_have_done_stays():
     async def work(lab):
         await lab.api.post("/vms/cold/rename", {"name": "kept"})
         await lab.api.patch("/vms/web", {"notes": "mine"})
-        await lab.api.post("/vms", {"name": "new", "memory": "4MiB", "start": False})
-        assert await lab.up() == {"vms.cold.generation", "vms.new"}
-        assert await lab.up() == {"vms.cold.generation", "vms.new"}
+        await lab.api.post("/vms", {"name": "new", "memory": "4MiB", "node": "hv1", "start": False})
+        assert await lab.up() == {"vms.cold.generation", "vms.new.disks"}
+        assert await lab.up() == {"vms.cold.generation", "vms.new.disks"}
 
     facts = changed(
         BASE, edited({"vms.cold.generation", "vms.new", "vms.web.group.Priority"}), work

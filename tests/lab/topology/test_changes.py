@@ -57,3 +57,7 @@ def test_changes_lead_from_each_topology_to_each_other():
 
 def test_secret_is_not_shown():
     assert after("first-secret", "other-secret") == ["san.chap.secret was changed"]
+
+
+def test_delay_is_shown_in_milliseconds():
+    assert after("name: r", "name: r\ntiming: {delay: 500ms}")[0].endswith('"500ms"')

@@ -285,3 +285,10 @@ def test_the_schema_is_plain_json_that_refuses_unknown_keys() -> None:
     assert schema["required"] == ["name", "networks", "nodes"]
     assert schema["additionalProperties"] is False
     assert all(part["additionalProperties"] is False for part in schema["$defs"].values())
+
+
+def test_misspelt_required_key_is_named():
+    text = "name: a\nnetworks: {lan: {subnet: 10.0.1.0/24}}\nnodes: {b: }\nvms: {c: {memroy: 8MiB}}"
+
+    with pytest.raises(TopologyError, match=r"unknown key 'memroy'.*'memory'"):
+        parse_topology(text)

@@ -113,9 +113,9 @@ def test_a_lab_that_wants_more_memory_than_the_machine_has_is_refused(
     ("fragments", "code", "fragment"),
     [
         (
-            ["up", "{topology}"],
+            ["up", "{topology}", "--fabric", "netns"],
             EXIT_FAILED,
-            "lab 'bad' is already running: stop it with hvlab down",
+            "the fabric was loopback and is now netns",
         ),
         (
             ["up", "nowhere"],

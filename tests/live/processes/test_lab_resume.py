@@ -9,6 +9,7 @@ import shlex
 import shutil
 import signal
 import subprocess
+import sys
 
 import numpy as np
 import pytest
@@ -21,6 +22,7 @@ from lab.process.procfs import descendants, is_running, send_signal
 from lab.process.spawn import kill
 from tests.compatibility.pins import ROOT, unpack_files
 from tests.live.cli import Cli
+from tests.support.lab.advice import advised_commands
 
 ROUNDS = int(os.environ.get("HVLAB_RESUME_ROUNDS", "2"))
 SEED = int(os.environ.get("HVLAB_RESUME_SEED", "1"))
@@ -164,10 +166,12 @@ def test_writing_guest_is_undisturbed_while_the_lab_follows_its_file(make_cli):
         assert code != 0
         assert words in err
         assert stored.read_text() == first
+    assert "san.luns.d2 was added" in cli.data("status")["not_applied"][0]
 
     cli.topology.write_text(text)
     assert len(up(cli)["changes"]) == 3
-    assert cli.data("up", "--name", "r", code=1)["error"]["code"] == "lab-running"
+    assert up(cli)["changes"] == []
+    assert "not_applied" not in cli.data("status")
     assert cli.data("network", "list")[0]["rate_bytes_per_s"] == 10**7
     assert cli.data("vm", "show", "new")["node"] == "node3"
     assert cli.data("migrate", "new", "--to", "node1")["total_s"] > 0.7  # 8 MiB at the new rate
@@ -182,6 +186,7 @@ def test_writing_guest_is_undisturbed_while_the_lab_follows_its_file(make_cli):
     )
     error = cli.data("up", str(cli.topology), code=2)["error"]
     assert "vms.books was removed" in error["message"]
+    assert "NOT APPLIED by the last up: vms.books" in cli.call("status")[1]
     assert states(cli) == {"r": "running"}
     assert len(cli.data("csv", "list")) == 2
     assert running_vms(cli) == {"books": True, "new": True}
@@ -196,6 +201,72 @@ def test_writing_guest_is_undisturbed_while_the_lab_follows_its_file(make_cli):
     code, _, warning = cli.call("fault", "restart", "san")
     assert code == 0
     assert "Volume2 to be online" in warning  # its new LUN is blank
+
+
+def follow_advice(cli):
+    for command in advised_commands(cli.call("up", str(cli.topology))[2]):
+        if command[0] == "hvlab":
+            cli.data(*command[1:])
+        else:
+            subprocess.run(command, check=True)
+
+
+def test_advice_converts_and_moves_disks_with_their_data(make_cli):
+    text = WITH_SAN.replace("volume}", "volume}, {name: d2, size: 64MiB, use: volume}")
+    text += "vms: {books: {memory: 4MiB, volume: Volume1, workload: ledger, "
+    text += "disk: 4MiB, disks: [%s]}}"
+    cli = make_cli(text % "{size: 1MiB}, {size: 2MiB}")
+    up(cli)
+    count = wait_for_steps(cli, "books", 3)
+    text = text.replace("disk: 4MiB", "disk: 8MiB, disk_kind: dynamic")
+    cli.topology.write_text(text % "{size: 1MiB, volume: Volume2}, {size: 2MiB}")
+
+    follow_advice(cli)
+
+    assert len(up(cli)["changes"]) == 3
+    vm = cli.data("vm", "show", "books")
+    assert [disk["volume"] for disk in vm["disks"]] == ["Volume1", "Volume2", "Volume1"]
+    assert vm["disks"][0]["kind"] == "dynamic"
+    assert wait_for_steps(cli, "books", 1) >= count
+
+    cli.topology.write_text(text.partition("vms:")[0])
+    follow_advice(cli)
+
+    assert up(cli)["changes"] == ["vms.books was removed"]
+    assert len(cli.data("vhd", "list")) == 5  # with the originals of both copies
+
+
+def test_advice_removes_a_node_and_adds_a_witness(make_cli):
+    cli = make_cli(PLAIN.replace("64MiB}}", "64MiB}, node3: }"))
+    up(cli)
+    cli.topology.write_text(PLAIN + "quorum: {witness: {share: w}}\n")
+
+    follow_advice(cli)
+    assert "hvlab down --keep" in cli.call("up", str(cli.topology))[2]
+    cli.data("down", "--keep")
+
+    assert [node["name"] for node in up(cli)["nodes"]] == ["node1", "node2"]
+    assert cli.data("quorum", "show")["witness"]["name"] == "w"
+
+
+def test_down_asks_a_person_but_no_script(make_cli):
+    cli = make_cli(WITH_SAN + "vms: {books: {memory: 1MiB, disk: 1MiB}}\n")
+    up(cli)
+    down = f"{sys.executable} -m lab down"
+
+    def in_terminal(shell_option):
+        main, terminal = os.openpty()
+        with os.fdopen(main, "wb", buffering=0) as keyboard, os.fdopen(terminal, "wb") as tty:
+            keyboard.write(b"n\n")
+            argv = ["setsid", "--ctty", "--wait", "bash", shell_option, "-c", f"{down}; exit $?"]
+            env = {**os.environ, "HVLAB_HOME": str(cli.home.root)}
+            streams = {"stdin": tty, "stdout": tty, "stderr": tty}
+            return subprocess.call(argv, cwd=ROOT, env=env, timeout=WITHIN_S, **streams)
+
+    assert in_terminal("-m") == 2  # with job control, as at a prompt
+    assert states(cli) == {"r": "running"}
+    assert in_terminal("+m") == 0
+    assert states(cli) == {}
 
 
 def test_plain_up_names_a_kept_lab_and_resuming_that_restores_its_offline_witness(make_cli):
