@@ -18,8 +18,8 @@ RETRY_INTERVAL_S = 1.0
 RESOURCE_FAILED = 1069
 GROUP_OFFLINE = 1204
 GUEST_READY = 9218
-EXITED = "The program exited with status"
-"""How the agents of all releases report that failure. After any other, the wait goes on."""
+PROGRAM_EXITED = "program-exited"
+"""The `cause` of that failure. After any other, the wait goes on."""
 
 _OWN_EXIT = re.compile(r"hvlab: the program exited with status \d+\n\Z")
 
@@ -34,7 +34,7 @@ def find_exit(earlier: Sequence[Row], later: Sequence[Row]) -> str | None:
     endings = [event for event in later if event["id"] != GUEST_READY]
     if earlier and earlier[-1]["id"] == GUEST_READY:
         endings = endings[1:]
-    return next((event["text"] for event in endings if EXITED in event["text"]), None)
+    return next((event["text"] for event in endings if event.get("cause") == PROGRAM_EXITED), None)
 
 
 class PortWait:
@@ -131,7 +131,8 @@ class PortWait:
         later = await self._events(after=self._earlier[-1]["index"] if self._earlier else 0)
         self._boot = boot
         if failure := find_exit(self._earlier, later):
-            raise Failed(f"{self._ended}: {failure[failure.index(EXITED) :]}", "vm-failed")
+            reason = failure.split(": ", 1)[-1]  # without the resource and the node
+            raise Failed(f"{self._ended}: {reason}", "vm-failed")
 
     async def _check_power_off(self) -> None:
         """A VM that was already off may be started by another task, unless its program ended it."""

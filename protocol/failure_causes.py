@@ -1,10 +1,21 @@
-"""Codes for why a migration failed or fell back. Programs read these; reasons are for people."""
+"""Codes for why a VM or a migration failed or fell back. Programs read these, not the reasons."""
 
 NO_MIGRATION_NETWORK = "no-migration-network"
 CONNECTION_RESET = "connection-reset"
 
 POST_COPY_UNAVAILABLE = "post-copy-unavailable"
 """The policy chose post-copy, but the target could not do it, so the switchover was pre-copy's."""
+
+PROGRAM_EXITED = "program-exited"
+"""The program of a VM's container image has exited with an error."""
+
+PROGRAM_EXIT_REASON = "The program exited with status"
+"""How the agents of all releases report that. Their report of a failed VM has no code."""
+
+
+def cause_of_vm_failure(reason: str) -> str:
+    """Return the code for the reason that an agent gave for a failed VM, if one applies."""
+    return PROGRAM_EXITED if PROGRAM_EXIT_REASON in reason else ""
 
 
 def cause_of_released_reason(reason: str, target: str | None) -> str:

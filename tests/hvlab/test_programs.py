@@ -5,6 +5,7 @@ import random
 import pytest
 
 from agent.vm.qemu.program_exit import describe_exit
+from coordinator.eventlog.entries import resource_failed
 from hvlab import Refused
 from hvlab._port_wait import find_exit
 from hvlab.io.program_exec import exec_script
@@ -12,7 +13,8 @@ from hvlab.io.program_files import pack_files
 from protocol.event_ids import EventId
 from protocol.program_files import COMPRESSED_BYTES_MAX, CONTENT_BYTES_MAX
 
-EXIT = {"id": EventId.RESOURCE_FAILED, "text": describe_exit(1, b"", None)}
+EXIT = resource_failed("db", "node1", 1, describe_exit(1, b"", None)).data(0.0, 1)
+CRASH = resource_failed("The program exited with status", "node1", 1, "QEMU died").data(0.0, 1)
 NODE_LOST = {"id": EventId.RESOURCE_FAILED, "text": "lost with node node1"}
 READY = {"id": EventId.GUEST_READY, "text": ""}
 
@@ -22,6 +24,8 @@ READY = {"id": EventId.GUEST_READY, "text": ""}
     [
         ([], [EXIT], True),
         ([], [READY, EXIT], True),
+        ([], [{**EXIT, "text": "reworded"}], True),
+        ([], [CRASH], False),
         ([], [NODE_LOST], False),
         ([EXIT], [], False),
         ([READY], [EXIT], False),

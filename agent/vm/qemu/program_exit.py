@@ -1,10 +1,8 @@
 """Explains why the program of a container image has failed."""
 
 from agent.vm.qemu.console_tail import ConsoleTail
+from protocol.failure_causes import PROGRAM_EXIT_REASON
 from protocol.processors import DEFAULT_PROCESSOR, PROCESSORS, Processor
-
-EXITED = "The program exited with status"
-"""`Lab.wait_for_port` tells this failure from a node's by these words, so they must not change."""
 
 _SIGNAL_NAMES = (
     *("HUP", "INT", "QUIT", "ILL", "TRAP", "ABRT", "BUS", "FPE", "KILL", "USR1", "SEGV", "USR2"),
@@ -19,7 +17,8 @@ def describe_exit(status: int, output: bytes, processor: Processor | None) -> st
     tail = ConsoleTail()
     tail.feed(output)
     cause = _SIGNALS.get(status)
-    sentences = [f"{EXITED} {status}." if cause is None else f"{EXITED} {status} ({cause})."]
+    exited = f"{PROGRAM_EXIT_REASON} {status}"
+    sentences = [f"{exited}." if cause is None else f"{exited} ({cause})."]
     if cause == "SIGILL":
         sentences.append(_processor_advice(processor or DEFAULT_PROCESSOR))
     return " ".join([*sentences, tail.describe()])

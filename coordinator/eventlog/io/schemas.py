@@ -101,6 +101,7 @@ class LogEvent(Answered):
     incarnation: str | None
     vm: str | None
     attempt: int | None
+    cause: str | None = Field(None, description="program-exited, if that is why a VM failed")
     disk: str | None = Field(None, description="for a disk that comes online, its name")
     move_type: str | None = Field(None, description="for an offline move, the type asked for")
     period_s: int | None = Field(None, description="for a VM that stops waiting for its node")
