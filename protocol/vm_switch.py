@@ -16,6 +16,9 @@ from protocol.records import from_plain, to_plain
 from protocol.vm_settings.adapters import NO_VLAN, Vlan
 
 PAYLOAD_BYTES_MAX = 0xFFFF
+CONTROL_SOCKET = "vm-switch.control.sock"
+"""It is beside the consoles' socket. The switches of releases up to 0.7.0 have none."""
+
 _HEADER = struct.Struct(">BH")
 
 
@@ -54,6 +57,8 @@ class Attach:
     is_boot: bool
     plug: Plug = PLAIN_PLUG
     forwards: tuple[Forward, ...] = BUILT_IN_FORWARDS
+    identity: str = ""
+    """That of `vm_identity`. It is sent only to a switch that has a `CONTROL_SOCKET`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -150,6 +155,11 @@ def guest_address(address: str) -> IPv4Address:
 def mac_address(address: str) -> bytes:
     """Return the MAC address of the VM at `address`, which is the same on every node."""
     return b"\x52\x56" + guest_address(address).packed
+
+
+def vm_identity(folder: str, seed: int) -> str:
+    """Return what tells a VM from an earlier one at its address. Its VMId has the same parts."""
+    return f"{folder}/{seed}"
 
 
 def host_label(name: str) -> str:

@@ -127,3 +127,5 @@ tests/live/manual/test_postgres_example.py:
 tests/live/linux/test_linux_link_faults.py:
   - "*[netns]"
   - test_delay_and_rate_*
+  - test_fault_outlasts_a_rename_*
+  - test_whole_link_cut_leaves_*

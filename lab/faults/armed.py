@@ -26,7 +26,7 @@ from lab.faults.operations import CallFault, OperationFault
 from lab.faults.options import OPTION_NAMES
 from lab.faults.roles import ROLES, is_role, resolve_targets
 from lab.faults.triggers import STEPS, Matches, Trigger, on_trigger
-from lab.faults.vm_targets import fetch_vm_addresses
+from lab.faults.vm_targets import fetch_linux_vms
 from lab.faults.wires.faults import check_has_links
 from lab.home import LabRecord, read_record
 from lab.net.fabric.layout import SUPERVISED
@@ -140,7 +140,7 @@ class ArmedFault:
             return (target,)  # also a lone coordinator, which does not lead while it is paused
         if isinstance(self._sample, LinkFault) and not is_role(target):
             try:
-                vms = await fetch_vm_addresses(lab, [target])
+                vms = await fetch_linux_vms(lab, [target])
             except UnknownNode as error:  # these commands exit with 1 for a wrong target
                 raise LabError(str(error)) from error
             if vms:

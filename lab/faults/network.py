@@ -12,13 +12,15 @@ from lab.errors import LabError
 from lab.faults.effects import Effect
 from lab.faults.interface import Fault, FaultList
 from lab.faults.storage import CutSan
-from lab.faults.vm_targets import fetch_vm_addresses
+from lab.faults.vm_targets import fetch_linux_vms
 from lab.faults.wires import faults as network_faults
 from lab.home import LabRecord
 from lab.net.netns import records
 from lab.net.netns.cuts import Cut, VmCut
 from lab.topology.marked_yaml import did_you_mean
+from protocol.api.vms import Vm
 from protocol.naming import resolve
+from protocol.vm_switch import vm_identity
 
 Link = tuple[str, str | None]
 """A host and its peer; None stands for every peer."""
@@ -43,13 +45,13 @@ class LinkFault(Fault):
     fraction: float = 1.0
     rate_bytes_per_s: int = 0
     delay_s: float = 0.0
-    vm_addresses: Mapping[str, str] = field(default_factory=dict, init=False)
-    """Those of all Linux VMs by name, if `find_vms` has found that the fault names VMs."""
+    vms: Mapping[str, Vm] = field(default_factory=dict, init=False)
+    """All Linux VMs by name, if `find_vms` has found that the fault names VMs."""
 
     async def find_vms(self) -> None:
         """Look up the names that are not those of hosts. Call it before `rules` is read."""
         names = [name for name in (*self._targets(), self.peer) if name]
-        self.vm_addresses = await fetch_vm_addresses(self.lab, names)
+        self.vms = await fetch_linux_vms(self.lab, names)
 
     def _targets(self) -> Sequence[str]:
         return [self.victim]
@@ -69,7 +71,7 @@ class LinkFault(Fault):
         """The rules for each link and network. Raises LabError if the lab has no such link."""
         cuts: tuple[Cut, ...] = ()
         for host, peer in self.links():
-            if self.vm_addresses:
+            if self.vms:
                 cuts += (self._vm_cut(host, peer or ""),)
                 continue
             cuts += network_faults.build_cuts(
@@ -92,14 +94,19 @@ class LinkFault(Fault):
                 "a fault of a VM applies to all of its adapters: leave out --network and --class, "
                 "and narrow it with --peer or --port"
             )
-        vm = resolve(vm, self.vm_addresses)
-        peer = resolve(peer, self.vm_addresses)
+        vm = resolve(vm, self.vms)
+        peer = resolve(peer, self.vms)
         if vm == peer:
             raise LabError(f"{vm} has no link to itself: name another VM, or omit --peer")
+        identities = {
+            name: vm_identity(row["folder"], row["seed"]) for name, row in self.vms.items()
+        }
         return VmCut(
-            host=self.vm_addresses[vm],
+            host=self.vms[vm]["address"],
+            identity=identities[vm],
             vm=vm,
-            peer=self.vm_addresses[peer] if peer else "",
+            peer=self.vms[peer]["address"] if peer else "",
+            peer_identity=identities.get(peer, ""),
             peer_vm=peer,
             way=network_faults.parse_direction(self.direction),
             port=self.port or 0,
@@ -141,13 +148,13 @@ class Partition(LinkFault):
 
     def links(self) -> Sequence[Link]:
         groups = [
-            [resolve(name, self.vm_addresses) for name in group]
+            [resolve(name, self.vms) for name in group]
             for group in parse_groups(self.lab, self.victim)
         ]
         if len(groups) == 1:
-            everybody = list(self.vm_addresses) or [node.name for node in self.lab.nodes]
+            everybody = list(self.vms) or [node.name for node in self.lab.nodes]
             groups.append([name for name in everybody if name not in groups[0]])
-            if self.vm_addresses and not groups[1]:
+            if self.vms and not groups[1]:
                 raise UsageError(
                     f"there is no other Linux VM to separate from {self.victim}: name two groups, "
                     "or use isolate to cut a VM off from its clients"

@@ -15,8 +15,8 @@ from protocol.naming import resolve
 LOOKUP_TIMEOUT_S = 10.0
 
 
-async def fetch_vm_addresses(lab: LabRecord, names: Sequence[str]) -> dict[str, str]:
-    """As `vm_addresses`. The coordinator is asked only if a name is not that of a host."""
+async def fetch_linux_vms(lab: LabRecord, names: Sequence[str]) -> dict[str, Vm]:
+    """As `linux_vms`. The coordinator is asked only if a name is not that of a host."""
     hosts = [program.name for program in (*lab.nodes, *lab.coordinators, *lab.stores, *lab.sans)]
     others = [name for name in names if name not in (*hosts, "coordinator", SAN)]
     if not others:
@@ -29,21 +29,19 @@ async def fetch_vm_addresses(lab: LabRecord, names: Sequence[str]) -> dict[str, 
             f"lab {lab.name!r} has no host {others[0]!r}: its hosts are {', '.join(hosts)}. If "
             "that is a VM, try again when the coordinator answers"
         ) from error
-    return vm_addresses(names, hosts, vms)
+    return linux_vms(names, hosts, vms)
 
 
-def vm_addresses(names: Sequence[str], hosts: Collection[str], vms: Sequence[Vm]) -> dict[str, str]:
-    """Return the addresses of all Linux VMs by name, or nothing if the fault is not about VMs.
+def linux_vms(names: Sequence[str], hosts: Collection[str], vms: Sequence[Vm]) -> dict[str, Vm]:
+    """Return by name all Linux VMs that have an address, or none if the fault is not about VMs.
 
     A host hides a VM of the same name. Raises LabError for a name that cannot be a target.
     """
     guests = {vm["name"]: vm["guest"] for vm in vms}
-    addresses = {
-        vm["name"]: vm["address"] for vm in vms if vm["guest"] == "linux" and vm["address"]
-    }
+    targets = {vm["name"]: vm for vm in vms if vm["guest"] == "linux" and vm["address"]}
     named = [resolve(name, guests) for name in names if name not in hosts]
     for name in named:
-        if name in addresses:
+        if name in targets:
             continue
         if guests.get(name) == "linux":
             raise LabError(f"{name} has no address, so it sends no frames: name its node instead")
@@ -52,13 +50,13 @@ def vm_addresses(names: Sequence[str], hosts: Collection[str], vms: Sequence[Vm]
                 f"{name} has a synthetic guest, and link faults take only Linux VMs: name its "
                 "node, or create the VM with --guest linux"
             )
-        if addresses:  # otherwise the fault refuses it as an unknown host
-            hint = did_you_mean(name, [*hosts, *addresses])
+        if targets:  # otherwise the fault refuses it as an unknown host
+            hint = did_you_mean(name, [*hosts, *targets])
             raise UnknownNode(f"unknown host or Linux VM {name!r}: {hint}")
-    if not named or not addresses:
+    if not named or not targets:
         return {}
     if named_hosts := [name for name in names if name in hosts]:
         raise UnknownNode(
             f"{named_hosts[0]} is a host and {named[0]} is a VM: name only hosts, or only VMs"
         )
-    return addresses
+    return targets

@@ -24,6 +24,7 @@ from protocol.io.clock import boottime
 from protocol.io.unix_path import short_path
 from protocol.names import Epoch
 from protocol.vm_switch import (
+    CONTROL_SOCKET,
     PAYLOAD_BYTES_MAX,
     PLAIN_PLUG,
     Attach,
@@ -61,6 +62,14 @@ class VmSwitchConfig:
         """Raises KeyError or TypeError for invalid data."""
         tunnels = tuple(TunnelConfig(**tunnel) for tunnel in data["tunnels"])
         return cls(data["node"], data["socket"], tuple(data["command"]), tunnels)
+
+    def accepts_identity(self) -> bool:
+        """Return whether the switch knows `Attach.identity`. An older one would close the link."""
+        try:
+            connect_console(Path(self.socket).with_name(CONTROL_SOCKET)).close()
+        except OSError:
+            return False
+        return True
 
 
 class Lease(Protocol):
@@ -133,6 +142,7 @@ class GuestIdentity:
     is_boot: bool
     plug: Plug = PLAIN_PLUG
     forwards: tuple[Forward, ...] = BUILT_IN_FORWARDS
+    identity: str = ""
 
 
 class SwitchLink:
@@ -149,9 +159,13 @@ class SwitchLink:
         lease: Lease,
         connect: Callable[[], socket.socket] | None,
         on_output: Callable[[bytes], None] = lambda _: None,
+        *,
+        accepts_identity: Callable[[], bool] = lambda: False,
     ) -> None:
         self._guest, self._lease = guest, lease
         self._connect, self._on_output = connect, on_output
+        self._accepts_identity = accepts_identity
+        self._sends_identity = False
         self._ours, self.qemu_end = socket.socketpair(socket.AF_UNIX, kind)
         self._ours.setblocking(False)
         for end in (self._ours, self.qemu_end):
@@ -288,6 +302,7 @@ class SwitchLink:
                 is_boot=self._is_boot,
                 plug=guest.plug,
                 forwards=guest.forwards,
+                identity=guest.identity if self._sends_identity else "",
             )
             self._queue(self._attachment)
             self._received = self._acknowledged = 0
@@ -341,6 +356,7 @@ class SwitchLink:
             self._retry_at = time.monotonic() + _RETRY_S
             with contextlib.suppress(OSError):
                 self._switch = self._connect()
+                self._sends_identity = self._accepts_identity()
 
     def _disconnect(self) -> None:
         if self._switch is not None:

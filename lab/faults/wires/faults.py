@@ -17,7 +17,7 @@ from lab.home import Home, LabRecord, locked
 from lab.net.fabric.layout import DEFAULT_PORTS, SUPERVISED
 from lab.net.netns import records
 from lab.net.netns import relayed as detours
-from lab.net.netns.cuts import Cut, Direction, host_cuts, with_cut
+from lab.net.netns.cuts import Cut, Direction, host_cuts, spare_tunnels, with_cut
 from lab.net.netns.plan import hosts
 from lab.net.netns.shaping import RATE_MIN
 from lab.net.relay.client import request_relay
@@ -147,7 +147,7 @@ def follow_topology(record: LabRecord) -> None:
         if record.fabric == NETNS:
             from lab.faults.wires.rewiring import rewire  # deferred: it loads the netlink library
 
-            cuts = records.cuts(record.state_dir)
+            cuts = _for_fabric(record, records.cuts(record.state_dir))
             rewire(record, cuts, cuts, reshapes_all=True)
 
 
@@ -224,10 +224,17 @@ def _update_cuts(
     with locked(_lock_path(record)):
         before = records.all_cuts(record.state_dir)
         after = change(before)
-        _set_in_fabric(record, host_cuts(before), host_cuts(after))
+        _set_in_fabric(record, _for_fabric(record, before), _for_fabric(record, after))
         records.write_cuts(record.state_dir, after)
         control.reload_cuts(_switch_folder(record))
     return after
+
+
+def _for_fabric(record: LabRecord, cuts: tuple[Cut, ...]) -> tuple[Cut, ...]:
+    """Return the cuts that the fabric applies. Those of containers spare no tunnel."""
+    if record.fabric == SUPERVISED or control.is_older_switch(record.state_dir):
+        return host_cuts(cuts)
+    return spare_tunnels(host_cuts(cuts), [node.name for node in record.nodes])
 
 
 def _set_in_fabric(record: LabRecord, before: tuple[Cut, ...], after: tuple[Cut, ...]) -> None:

@@ -5,8 +5,8 @@ one traffic class or one port.
 """
 
 import hashlib
-from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass, field, replace
+from collections.abc import Callable, Collection, Iterable, Iterator
+from dataclasses import asdict, dataclass, field, replace
 from typing import Any, Literal
 
 from lab.net.fabric.layout import Ports
@@ -15,6 +15,9 @@ from protocol.units import exact_bit_rate
 Direction = Literal["both", "out", "in"]
 PortLookup = Callable[[str, str], str]
 """Maps (host, network) to the name of the switch port."""
+
+TUNNEL_MARK = 1
+"""Marks the packets of Linux guests' tunnels while they pass the rules of cuts."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -103,9 +106,32 @@ class VmCut(Cut):
     """
 
     network: str = ""
+    identity: str = ""
+    peer_identity: str = ""
+    """Those of `vm_identity`, because a new VM may get the address of a deleted one."""
+
     vm: str = field(compare=False)
     peer_vm: str = field(default="", compare=False)
     """The names, for people."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class TunnelSparingCut(Cut):
+    """A cut from which the fabric exempts the tunnels of Linux guests. It is never recorded.
+
+    A tunnel needs both directions, and also carries the frames between two VMs of one node. So the
+    VM switch drops the frames that would have crossed the link instead.
+    """
+
+
+def spare_tunnels(cuts: Iterable[Cut], nodes: Collection[str]) -> tuple[Cut, ...]:
+    """Return `cuts`, with those that drop packets on a node's whole link sparing its tunnels."""
+    return tuple(
+        TunnelSparingCut(**asdict(cut))
+        if cut.host in nodes and not (cut.peer or cut.port or cut.slowdown)
+        else cut
+        for cut in cuts
+    )
 
 
 def host_cuts(cuts: Iterable[Cut]) -> tuple[Cut, ...]:
@@ -124,6 +150,13 @@ class Rule:
     except_sources: tuple[int, ...] = ()
     except_targets: tuple[int, ...] = ()
     """The source and target ports that do not match."""
+
+    arp_addresses: tuple[str, str] | None = None
+    """The IP addresses of the sender and the target of an ARP packet."""
+
+    except_mark: int = 0
+    clears_mark: bool = False
+    """The rule removes the packet's mark, and drops nothing."""
 
     share: float = 1.0
     mark: int = 0
@@ -167,6 +200,7 @@ def _rules(cut: Cut, ports: Ports, port_of: PortLookup) -> Iterator[Rule]:
                 in_port=start,
                 out_port=end,
                 share=0.0 if cut.slowdown else cut.share,
+                except_mark=TUNNEL_MARK if isinstance(cut, TunnelSparingCut) else 0,
                 flow=cut.flows[direction],
             )
 

@@ -25,6 +25,7 @@ from pyroute2.nftables.expressions import genex, verdict
 from pyroute2.nftables.main import NFTables
 
 from lab.net.netns.cuts import Rule
+from lab.net.vmswitch.forwarding import ARP
 from lab.process.namespaces import run_in_namespace
 
 TABLE, CHAIN = "hvlab", "wires"
@@ -36,10 +37,13 @@ BEGIN, COMMIT = 0x10, 0x11
 """The message types that delimit an atomic batch."""
 
 META_MARK, META_INPUT_NAME, META_OUTPUT_NAME, META_TRANSPORT, META_RANDOM = 3, 6, 7, 16, 24
+META_ETHERTYPE = 1
 NETWORK_HEADER = 1
 TRANSPORT_HEADER = 2
 SOURCE_OFFSET = 12
 DESTINATION_OFFSET = 16
+ARP_SENDER_OFFSET = 14
+ARP_TARGET_OFFSET = 24
 EQUAL, UNEQUAL, LESS = 0, 1, 2
 REGISTER = 1
 NAME_BYTES = 16
@@ -105,8 +109,7 @@ def _expressions_by_address(rule: Rule) -> list[Any]:
     items = []
     for offset, address in ((SOURCE_OFFSET, rule.in_port), (DESTINATION_OFFSET, rule.out_port)):
         if address:
-            load = {"dreg": REGISTER, "base": NETWORK_HEADER, "offset": offset, "len": 4}
-            items += [genex("payload", load), _compare(EQUAL, socket.inet_aton(address))]
+            items += _match_address(offset, address)
     return items + _expressions(dataclasses.replace(rule, in_port="", out_port=""))
 
 
@@ -216,6 +219,13 @@ def _expressions(rule: Rule) -> list[Any]:
         items += _meta(META_TRANSPORT, EQUAL, bytes([rule.transport]))
     items += _match_port(0, rule.source_port, rule.except_sources)
     items += _match_port(2, rule.target_port, rule.except_targets)
+    if rule.arp_addresses:
+        sender, target = rule.arp_addresses
+        items += _meta(META_ETHERTYPE, EQUAL, ARP)
+        items += _match_address(ARP_SENDER_OFFSET, sender)
+        items += _match_address(ARP_TARGET_OFFSET, target)
+    if rule.except_mark:
+        items += _meta(META_MARK, UNEQUAL, struct.pack("=I", rule.except_mark))
     if rule.flow:
         items.append(genex("counter", {"packets": 0}))
     if not rule.share:
@@ -223,13 +233,18 @@ def _expressions(rule: Rule) -> list[Any]:
     if rule.share < 1.0:
         # The comparison is bytewise, but byte order does not matter for a random number.
         items += _meta(META_RANDOM, LESS, struct.pack(">I", int(rule.share * 2**32)))
-    if rule.mark:
+    if rule.mark or rule.clears_mark:
         return [
             *items,
             _load_immediate(rule.mark),
             genex("meta", {"key": META_MARK, "sreg": REGISTER}),
         ]
     return [*items, *verdict(DROP)]
+
+
+def _match_address(offset: int, address: str) -> list[Any]:
+    load = {"dreg": REGISTER, "base": NETWORK_HEADER, "offset": offset, "len": 4}
+    return [genex("payload", load), _compare(EQUAL, socket.inet_aton(address))]
 
 
 def _match_port(offset: int, port: int, exceptions: Sequence[int]) -> list[Any]:

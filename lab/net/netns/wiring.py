@@ -4,11 +4,11 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 
 from lab.net.fabric.layout import DEFAULT_PORTS, Ports
-from lab.net.netns.cuts import Cut, Rule, rules
-from lab.net.netns.plan import MTU, Plan, fastest_rate_on, port_of
+from lab.net.netns.cuts import TUNNEL_MARK, Cut, Rule, TunnelSparingCut, rules
+from lab.net.netns.plan import MTU, Plan, fastest_rate_on, layout_of, port_of
 from lab.net.netns.relayed import faults, is_relayed, relayed_paths
 from lab.net.netns.relayed import rules as detour_rules
-from lab.net.netns.shaping import RATE_MAX, Shape, shape
+from lab.net.netns.shaping import RATE_MAX, TCP, Shape, shape
 from lab.net.relay.faults import Fault, NetworkPath, nic_limits
 from lab.topology.networks import nic as nic_settings
 from lab.topology.topology import Topology
@@ -45,15 +45,35 @@ def link_config(
     cuts = tuple(cuts)
     relayed = relayed_paths(topology, cuts, ports)
     filtered = (*cuts, *losses(net_plan))
+    filters = rules(filtered, ports, lambda host, network: port_of(topology, host, network))
+    if marking := dict.fromkeys(_mark_tunnels(topology, net_plan, cuts, ports)):
+        # A packet that kept the mark would be diverted to the relay.
+        filters = (*marking, *filters, Rule(clears_mark=True))
     return LinkConfig(
-        rules=(
-            *rules(filtered, ports, lambda host, network: port_of(topology, host, network)),
-            *detour_rules(topology, relayed),
-        ),
+        rules=(*filters, *detour_rules(topology, relayed)),
         shapes=dict(_shapes(topology, net_plan, cuts, ports)),
         detours=relayed,
         faults=tuple(faults(filter(is_relayed, cuts), ports)),
     )
+
+
+def _mark_tunnels(
+    topology: Topology, net_plan: Plan, cuts: Iterable[Cut], ports: Ports
+) -> Iterator[Rule]:
+    """Yield rules that mark the tunnels that cuts spare, and the ARP between their two ends."""
+    layout = layout_of(topology, net_plan, ports)
+    for cut in cuts:
+        if not isinstance(cut, TunnelSparingCut) or cut.network not in layout.guests:
+            continue
+        addresses = layout.hosts_on(cut.network)
+        node = addresses[cut.host]
+        switch = layout.guests[cut.network].address
+        switch_host = next(host for host, address in addresses.items() if address == switch)
+        switch_port = port_of(topology, switch_host, cut.network)
+        yield Rule(out_port=switch_port, transport=TCP, target_port=ports.frames, mark=TUNNEL_MARK)
+        yield Rule(in_port=switch_port, transport=TCP, source_port=ports.frames, mark=TUNNEL_MARK)
+        yield Rule(out_port=switch_port, arp_addresses=(node, switch), mark=TUNNEL_MARK)
+        yield Rule(in_port=switch_port, arp_addresses=(switch, node), mark=TUNNEL_MARK)
 
 
 def losses(net_plan: Plan) -> tuple[Cut, ...]:

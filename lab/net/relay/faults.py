@@ -5,7 +5,7 @@ from dataclasses import asdict, dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
 from lab.net.links.impairment import CLEAN, Impairment
-from lab.net.netns.cuts import Cut
+from lab.net.netns.cuts import Cut, TunnelSparingCut
 from lab.net.relay.plan import Listener
 from lab.topology.networks import MANAGEMENT_MINIMUM, Queue, TrafficClass, nic
 
@@ -20,6 +20,11 @@ class NetworkPath:
     network: str
     sender: str
     receiver: str
+    is_tunnel: bool = False
+    """The tunnels of Linux guests share the NICs with other traffic, but not all of its faults."""
+
+    def reverse(self) -> "NetworkPath":
+        return replace(self, sender=self.receiver, receiver=self.sender)
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,11 +41,14 @@ class Fault:
     kinds: tuple[TrafficClass, ...] = ()
     """The affected classes; empty for the whole link, whose rate all classes share."""
 
+    spares_tunnels: bool = False
+
     def matches(self, path: NetworkPath) -> bool:
         return (
             self.network == path.network
             and self.sender in ("", path.sender)
             and self.receiver in ("", path.receiver)
+            and not (self.spares_tunnels and path.is_tunnel)
         )
 
     @property
@@ -82,10 +90,11 @@ def faults_of(cut: Cut, listeners: Iterable[Listener]) -> Iterator[Fault]:
         impairment = Impairment(cut.rate_bytes_per_s, cut.delay_s)
     else:
         impairment = Impairment(cut=True) if cut.share >= 1 else Impairment(loss=cut.share)
+    spares_tunnels = isinstance(cut, TunnelSparingCut)
     if cut.way in ("both", "out"):
-        yield Fault(cut.network, cut.host, cut.peer, impairment, kinds)
+        yield Fault(cut.network, cut.host, cut.peer, impairment, kinds, spares_tunnels)
     if cut.way in ("both", "in"):
-        yield Fault(cut.network, cut.peer, cut.host, impairment, kinds)
+        yield Fault(cut.network, cut.peer, cut.host, impairment, kinds, spares_tunnels)
 
 
 def impairments_by_path(
@@ -139,7 +148,11 @@ def nic_limits(
 
 
 def dump(faults: Iterable[Fault]) -> list[dict[str, Any]]:
-    return [{**asdict(fault), "kinds": [kind.value for kind in fault.kinds]} for fault in faults]
+    rows = [{**asdict(fault), "kinds": [kind.value for kind in fault.kinds]} for fault in faults]
+    for row in rows:
+        if not row["spares_tunnels"]:  # a large partition comes close to the limit of a request
+            del row["spares_tunnels"]
+    return rows
 
 
 def load(rows: Iterable[dict[str, Any]]) -> list[Fault]:
@@ -151,6 +164,7 @@ def load(rows: Iterable[dict[str, Any]]) -> list[Fault]:
             receiver=str(row["receiver"]),
             impairment=Impairment(**row["impairment"]),
             kinds=tuple(map(TrafficClass, row["kinds"])),
+            spares_tunnels=bool(row.get("spares_tunnels")),
         )
         for row in rows
     ]

@@ -231,7 +231,7 @@ class NetworkModel:
         faults = tuple(faults)
         for host, network in self._out:
             self._limit_nic(host, network, faults, now)
-        wanted = impairments_by_path(faults, self.paths())
+        wanted = impairments_by_path(faults, (*self.paths(), *self._tunnel_paths()))
         for path in {**self._faults, **wanted}:
             before, after = (
                 self._faults.get(path, PathImpairment()),
@@ -258,7 +258,7 @@ class NetworkModel:
         self.revision += 1
         self._links.clear()
         self._impairment_cache.clear()
-        return len(wanted)
+        return sum(not path.is_tunnel for path in wanted)
 
     def _limit_nic(self, host: str, network: str, faults: Sequence[Fault], now: float) -> None:
         healthy = nic_limits(self._topology, host, network, "out", ())
@@ -302,6 +302,13 @@ class NetworkModel:
             hosts = hosts_on(self._topology, network)
             for sender, receiver in itertools.permutations(hosts, 2):
                 yield NetworkPath(network, sender, receiver)
+
+    def _tunnel_paths(self) -> Iterator[NetworkPath]:
+        """The VM switch is on a coordinator's host."""
+        coordinators = self._topology.all_coordinators
+        for path in self.paths():
+            if path.sender in coordinators or path.receiver in coordinators:
+                yield replace(path, is_tunnel=True)
 
     def nic_counters(self) -> Iterator[tuple[str, str, str, TrafficClass, Any]]:
         """Yield (network, host, direction, class, counters) for each class seen on a NIC."""

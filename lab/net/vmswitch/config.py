@@ -10,6 +10,7 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
 from lab.process.procfs import Process, boot_id, is_running, stat
+from protocol.vm_switch import CONTROL_SOCKET
 
 NAME = "vm-switch"
 FOLDER_VARIABLE = "HVLAB_VM_SWITCH"
@@ -46,7 +47,7 @@ def socket_path(folder: Path) -> Path:
 
 def control_path(folder: Path) -> Path:
     """Return the UNIX socket for requests about link faults."""
-    return folder / f"{NAME}.control.sock"
+    return folder / CONTROL_SOCKET
 
 
 def write_networks(folder: Path, networks: Iterable[GuestNetwork]) -> None:

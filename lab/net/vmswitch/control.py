@@ -6,7 +6,13 @@ from pathlib import Path
 from cli.errors import Inconclusive
 from lab.net.netns.cuts import Cut
 from lab.net.relay.client import REPLY_TIMEOUT_S, exchange_line
-from lab.net.vmswitch.config import NAME, control_path
+from lab.net.vmswitch.config import NAME, control_path, running_switch, socket_path
+
+
+def is_older_switch(folder: Path) -> bool:
+    """Return whether a switch of a release up to 0.7.0 runs, which applies no faults."""
+    lacks_control = socket_path(folder).exists() and not control_path(folder).exists()
+    return lacks_control and running_switch(folder) is not None
 
 
 def reload_cuts(folder: Path) -> None:

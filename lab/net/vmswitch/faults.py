@@ -2,7 +2,7 @@
 
 A frame travels from its node to the switch, and from there to the other node, so the fabric never
 sees it pass between the two. The switch therefore applies the faults between nodes itself, as well
-as those that name VMs.
+as those that name VMs. It also drops frames for a cut of a whole link: see `TunnelSparingCut`.
 """
 
 import random
@@ -23,6 +23,11 @@ class Station:
 
     address: str
     node: str
+    identity: str = ""
+    """Empty if its worker is of a release up to 0.7.0. Then the address has to do."""
+
+    def is_vm(self, address: str, identity: str) -> bool:
+        return self.address == address and self.identity in ("", identity)
 
 
 CLIENTS = Station(address="", node="")
@@ -38,7 +43,7 @@ class Transit:
     receiver: Station
     arrive: Callable[[], None]
     network: str = ""
-    """The network that carries it between nodes."""
+    """The network that carries it to or from a node. If empty, it meets no fault of a node."""
 
     tunnel_network: str = ""
     """The network on which the nodes reach the switch."""
@@ -65,13 +70,14 @@ class _Rule:
         near = transit.sender if self._is_outbound else transit.receiver
         far = transit.receiver if self._is_outbound else transit.sender
         if isinstance(cut, VmCut):
-            return cut.host == near.address and cut.peer in ("", far.address)
-        if far == CLIENTS or far.node == near.node or cut.network != transit.network:
+            is_with_peer = not cut.peer or far.is_vm(cut.peer, cut.peer_identity)
+            return is_with_peer and near.is_vm(cut.host, cut.identity)
+        if far.node == near.node or cut.network != transit.network:
             return False
+        if cut.slowdown and far == CLIENTS:
+            return False  # the fabric slows the tunnel
         if cut.slowdown and not (cut.peer or cut.port) and cut.network == transit.tunnel_network:
-            # The fabric has slowed the node's tunnel already. A loss is different: the tunnel
-            # retransmits, so the frame is still to be dropped here.
-            return False
+            return False  # likewise
         return cut.host == near.node and cut.peer in ("", far.node)
 
     def draws_loss(self) -> bool:

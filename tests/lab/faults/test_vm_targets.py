@@ -6,15 +6,19 @@ from cli.errors import UsageError
 from lab.errors import LabError
 from lab.faults.active import ActiveFaults
 from lab.faults.network import LinkFault, Partition
-from lab.faults.vm_targets import vm_addresses
+from lab.faults.vm_targets import linux_vms
 from lab.home import LabRecord
 from lab.net.netns import records
 from lab.net.netns.cuts import describe_cut
 
 HOSTS = ["node1", "node2"]
 ADDRESSES = {"db1": "10.0.1.254", "db2": "10.0.1.253", "db3": "10.0.1.252"}
+LINUX = {
+    name: {"name": name, "guest": "linux", "address": address, "folder": name, "seed": 1}
+    for name, address in ADDRESSES.items()
+}
 VMS = [
-    *({"name": name, "guest": "linux", "address": at} for name, at in ADDRESSES.items()),
+    *LINUX.values(),
     {"name": "web", "guest": "synthetic", "address": "10.0.1.251"},
     {"name": "node2", "guest": "synthetic", "address": ""},
     {"name": "unplugged", "guest": "linux", "address": ""},
@@ -35,16 +39,16 @@ def lab(request, tmp_path):
 
 
 def on_vms(fault):
-    fault.vm_addresses = ADDRESSES
+    fault.vms = LINUX
     return fault
 
 
 def test_vm_is_found_in_any_case():
-    assert vm_addresses(["DB1"], HOSTS, VMS) == ADDRESSES
+    assert linux_vms(["DB1"], HOSTS, VMS) == LINUX
 
 
 def test_host_hides_a_vm_of_its_name():
-    assert vm_addresses(["node2"], HOSTS, VMS) == {}
+    assert linux_vms(["node2"], HOSTS, VMS) == {}
 
 
 @pytest.mark.parametrize(
@@ -58,7 +62,7 @@ def test_host_hides_a_vm_of_its_name():
 )
 def test_wrong_target_is_refused_with_a_remedy(names, remedy):
     with pytest.raises(LabError, match=remedy):
-        vm_addresses(names, HOSTS, VMS)
+        linux_vms(names, HOSTS, VMS)
 
 
 def test_single_group_is_cut_off_from_the_other_linux_vms(lab):

@@ -1,12 +1,21 @@
 """Link faults between two Linux guests, whether they name the nodes or the VMs."""
 
+import asyncio
 import re
 import signal
+import socket
+import uuid
+from ipaddress import IPv4Network
 
 import pytest
+from pyroute2 import IPRoute
 
-from lab.net.vmswitch.config import running_switch
+from agent.network.io.switch_link import connect_console
+from lab.deploy.settling import api_of
+from lab.net.vmswitch.config import running_switch, socket_path
+from lab.process.namespaces import run_in_namespace
 from lab.process.procfs import send_signal
+from protocol.vm_switch import Data, MessageReader, Watch, encode, guest_address
 from tests.console.driver import ConsoleLab
 from tests.live.wires import needs_rights
 from tests.support.needs import needs_linux_guest, needs_program
@@ -42,6 +51,27 @@ class SplitLab(ConsoleLab):
         pings = f"for _ in $(seq {tries}); do ping -c 1 -W 1 b && break; done; true"
         return "bytes from" in self.ssh("a", pings)
 
+    def type_in_b(self, command):
+        """Run a command on the serial console, which no link fault affects."""
+        address = self.data("vm", "show", "b")["address"]
+        marker = uuid.uuid4().hex
+        messages = MessageReader()
+        output = ""
+        with connect_console(socket_path(self.home.lab("split").state_dir)) as sock:
+            sock.settimeout(60)
+            line = f"\recho {marker}''A; {command}; echo {marker}''Z\r"
+            sock.sendall(encode(Watch(address)) + encode(Data(line.encode())))
+            while f"{marker}Z" not in output:
+                received = sock.recv(65536)
+                assert received, output
+                for message in messages.feed(received):
+                    if isinstance(message, Data):
+                        output += message.payload.decode(errors="replace")
+        return output.partition(f"{marker}A")[2]
+
+    def pings_received(self):
+        return int(re.search(r"Icmp: (\d+)", self.type_in_b("grep Icmp: /proc/net/snmp"))[1])
+
     def missed(self):
         return [row["id"] for row in self.fault("list")["missed"]]
 
@@ -55,6 +85,12 @@ class SplitLab(ConsoleLab):
     def download_bits_per_s(self):
         out = self.ssh("a", "time -f %e wget -q -O /dev/null http://b/file 2>&1")
         return FILE_BYTES * 8 / PAYLOAD_SHARE / float(out)
+
+
+def forget_neighbours():
+    with IPRoute() as kernel:
+        for entry in list(kernel.get_neighbours(family=socket.AF_INET)):
+            kernel.neigh("del", ifindex=entry["ifindex"], dst=entry.get("dst"))
 
 
 @pytest.fixture(scope="module", params=["loopback", pytest.param("netns", marks=needs_rights)])
@@ -79,6 +115,51 @@ def test_partition_of_nodes_separates_their_guests(lab):
 
     lab.fault("heal --all")
     assert lab.reaches(tries=30)
+
+
+def test_whole_link_cut_of_one_direction_leaves_the_other(lab):
+    address = guest_address(lab.data("vm", "show", "b")["address"])
+    # Nothing from b will arrive, and ARP would notice that within seconds. A broadcast needs none.
+    broadcast = IPv4Network(re.search(r"[\d.]+/\d+", lab.ssh("a", "ip route"))[0])[-1]
+    before = lab.pings_received()
+    cut = lab.fault("cut node2 --network lan --class client --direction out")["id"]
+
+    many_pings = f"ping -c 40 -i 0.02 -s 1400 -W 1 {broadcast}"  # more than a stalled tunnel takes
+    replies = lab.ssh("a", f"ping -c 1 -W 1 {address}; {many_pings}; true")
+
+    assert f"bytes from {address}" not in replies
+    assert lab.pings_received() >= before + 40
+    assert cut not in lab.missed()
+
+
+def test_whole_link_cut_leaves_the_guests_of_one_node_connected(lab):
+    lab.move_b("node1")
+    lab.fault("cut node1 --network lan")
+    record = lab.home.lab("split")
+    for host in (record.node("node1"), record.coordinators[0]):
+        if host.namespace:  # as after a long cut
+            run_in_namespace(host.namespace, forget_neighbours)
+
+    assert "bytes from" in lab.type_in_b("ping -c 1 -W 20 a")
+    assert lab.run("vm", "ssh", "b", "--timeout", "2", "--", "true")[0] != 0
+
+
+def test_fault_outlasts_a_rename_but_not_its_vm(lab):
+    create = ("vm", "create", "c", "--guest", "linux", "--memory", "128MiB", "--off")
+    lab.data(*create)
+    address = lab.data("vm", "show", "c")["address"]
+    lab.fault("cut c --peer a")
+    asyncio.run(api_of(lab.home.lab("split")).post("/vms/c/rename", {"name": "d"}))
+    lab.data("vm", "start", "d")
+    assert "bytes from" not in lab.ssh("d", "ping -c 1 -W 1 a; true")
+
+    lab.data("vm", "stop", "d")
+    lab.data("vm", "delete", "d")
+    lab.data(*create)
+    lab.data("vm", "start", "c")
+
+    assert lab.data("vm", "show", "c")["address"] == address
+    assert "bytes from" in lab.ssh("c", "ping -c 1 -W 20 a; true")
 
 
 def test_partition_of_vms_outlasts_a_migration_and_a_new_switch(lab):

@@ -5,7 +5,7 @@ from collections.abc import Callable, Mapping
 
 from agent.network.io.switch_link import GuestIdentity, SwitchLink
 from agent.vm.qemu.io.device import Device, DeviceContext
-from protocol.vm_switch import PLAIN_PLUG, Plug
+from protocol.vm_switch import PLAIN_PLUG, Plug, vm_identity
 
 
 class LinkedDevice(Device):
@@ -20,10 +20,24 @@ class LinkedDevice(Device):
         plug: Plug = PLAIN_PLUG,
     ) -> None:
         config = context.config
-        node = "" if config.vm_switch is None else config.vm_switch.node
-        forwards = tuple(config.spec.forwards.values())
-        guest = GuestIdentity(config.spec.address, config.name, node, config.boot, plug, forwards)
-        self._link = SwitchLink(kind, guest, context, connect, on_output)
+        switch = config.vm_switch
+        guest = GuestIdentity(
+            address=config.spec.address,
+            vm=config.name,
+            node="" if switch is None else switch.node,
+            is_boot=config.boot,
+            plug=plug,
+            forwards=tuple(config.spec.forwards.values()),
+            identity=vm_identity(config.spec.folder or config.name, config.spec.seed),
+        )
+
+        def accepts_identity() -> bool:
+            # Only adapters need it, and a console's `Attach` also goes to older terminals.
+            return kind == socket.SOCK_DGRAM and switch is not None and switch.accepts_identity()
+
+        self._link = SwitchLink(
+            kind, guest, context, connect, on_output, accepts_identity=accepts_identity
+        )
         self.qemu_fd = self._link.qemu_end.fileno()
         """QEMU's end of the link.
 

@@ -14,6 +14,7 @@ import socket
 import struct
 from dataclasses import dataclass
 
+from lab.net.fabric.layout import DEFAULT_PORTS
 from lab.net.links.link import Delivery
 from lab.net.links.randomness import SEGMENT_BYTES
 from lab.net.relay.faults import NetworkPath
@@ -85,7 +86,7 @@ class Pump:
         self._changed = asyncio.Event()
         self._in_flight_bytes = 0
         self._is_eof = False
-        self._return_path = NetworkPath(path.network, path.receiver, path.sender)
+        self._return_path = path.reverse()
         self._receive_buffer_bytes: int | None = None
         self._paced_until_s = 0.0
         self._chunks_per_read = 1
@@ -242,8 +243,9 @@ class Connection:
     def __init__(
         self, listener: Listener, sender: str, source_address: str, switch: Switch
     ) -> None:
-        self.path = NetworkPath(listener.network, sender, listener.host)
-        self._back = NetworkPath(listener.network, listener.host, sender)
+        is_tunnel = listener.port == DEFAULT_PORTS.frames
+        self.path = NetworkPath(listener.network, sender, listener.host, is_tunnel)
+        self._back = self.path.reverse()
         self._listener, self._source_address, self._switch = listener, source_address, switch
         self._socks: list[socket.socket] = []
         self._task: asyncio.Task[None] | None = None

@@ -79,7 +79,7 @@ class AdapterPort(GuestPort):
     def on_attached(self, attach: Attach) -> None:
         log.info("%r attached on %r at epoch %d", attach.vm, attach.node, attach.epoch)
         self._name, plug, known_mac = attach.vm, attach.plug, self.mac
-        self._station = Station(self._address, attach.node)
+        self._station = Station(self._address, attach.node, attach.identity)
         try:
             self.vlans = VlanPort(plug.vlan)
             self.mac = (
@@ -127,8 +127,19 @@ class AdapterPort(GuestPort):
         if faults.is_clean:
             uplink.send(frame)
         else:
-            arrive = partial(uplink.send, frame)
-            faults.send(Transit(frame=frame, sender=self._station, receiver=CLIENTS, arrive=arrive))
+            transit = Transit(
+                frame=frame,
+                sender=self._station,
+                receiver=CLIENTS,
+                arrive=partial(uplink.send, frame),
+                network=self._network_towards(CLIENTS),
+            )
+            faults.send(transit)
+
+    def _network_towards(self, other: Station) -> str:
+        if other == CLIENTS and self._segment.is_in_container:
+            return ""  # the frame meets its node's faults in the tunnel
+        return self.port.plug.segment.removeprefix("network/") or self._segment.name
 
     def receive(self, frame: bytes, sender: "AdapterPort | None" = None, vlan: int = 0) -> bool:
         """Deliver a frame of another guest or of the clients, if it may pass. Return whether."""
@@ -155,7 +166,7 @@ class AdapterPort(GuestPort):
             sender=sender,
             receiver=self._station,
             arrive=partial(self._deliver_unless_replugged, emitted, plug),
-            network=plug.segment.removeprefix("network/") or self._segment.name,
+            network=self._network_towards(sender),
             tunnel_network=self._segment.name,
             is_evidence=self.link_count > 0 and concerns(frame, self._guest_address),
         )
@@ -220,6 +231,7 @@ class Segment:
     ) -> None:
         self.name = network.name
         self.faults = faults
+        self.is_in_container = bool(network.workers)
         self._network, self._authorized_key = network, authorized_key
         self._subnet = IPv4Network(network.subnet)
         self.is_forwarded = self._subnet.is_loopback

@@ -1,7 +1,8 @@
 import pytest
 
 from lab.net.links.impairment import Impairment
-from lab.net.relay.faults import Fault, NetworkPath
+from lab.net.netns.cuts import Cut, spare_tunnels
+from lab.net.relay.faults import Fault, NetworkPath, dump, faults_of, load
 from lab.net.relay.network import NetworkModel
 from lab.topology.networks import TrafficClass
 from lab.topology.topology import builtin, parse_topology
@@ -142,3 +143,25 @@ def test_cut_holds_what_waits_in_a_slowed_nic():
     assert list(wires.deliver(0.5)) == []
     wires.set_faults([*slow_n1(1000), Fault("lan", "n1", "", Impairment(cut=True))], 0.5)
     assert last_arrivals_s(wires) == {}
+
+
+@pytest.mark.parametrize(
+    ("fields", "is_spared"),
+    [
+        ({"host": "n1"}, True),
+        ({"host": "n1", "share": 0.5}, True),
+        ({"host": "n1", "delay_s": 0.1}, False),
+        ({"host": "n1", "peer": "coordinator"}, False),
+        ({"host": "coordinator"}, False),
+    ],
+)
+def test_tunnel_is_spared_only_the_drops_on_the_whole_link_of_a_node(fields, is_spared):
+    wires = three_nodes()
+    (cut,) = spare_tunnels([Cut(network="lan", **fields)], ["n1"])
+    tunnel = NetworkPath("lan", "n1", "coordinator", is_tunnel=True)
+
+    wires.set_faults(load(dump(faults_of(cut, []))), 0.0)
+
+    assert wires.is_clean(tunnel, TrafficClass.CLIENT) is is_spared
+    assert wires.is_clean(tunnel.reverse(), TrafficClass.CLIENT) is is_spared
+    assert not wires.is_clean(NetworkPath("lan", "n1", "coordinator"), TrafficClass.CLIENT)

@@ -16,8 +16,8 @@ C = Station("10.0.1.252", "node3")
 BESIDE_A = Station("10.0.1.251", "node1")
 NODE = Cut(host="node1", network="lan")
 NODES = replace(NODE, peer="node2")
-VM = VmCut(host=A.address, vm="a")
-VMS = replace(VM, peer=B.address, peer_vm="b")
+VM = VmCut(host=A.address, vm="a", identity="a/1")
+VMS = replace(VM, peer=B.address, peer_vm="b", peer_identity="b/1")
 FRAME = (bytes(12) + IPV4 + struct.pack(">B8xB10xHH", 0x45, 6, 40000, 2380)).ljust(1000, b"\0")
 
 
@@ -65,7 +65,15 @@ class Wire:
         (replace(NODES, kind="heartbeat"), A, B, False),
         (NODE, A, C, True),
         (NODE, A, BESIDE_A, False),
-        (NODE, A, CLIENTS, False),
+        (NODE, A, CLIENTS, True),
+        (NODE, CLIENTS, A, True),
+        (NODE, CLIENTS, B, False),
+        (NODES, CLIENTS, A, False),
+        (replace(NODE, way="out"), CLIENTS, A, False),
+        (replace(NODE, delay_s=1), CLIENTS, A, False),
+        (VMS, replace(A, identity="a/1"), replace(B, identity="b/1"), True),
+        (VMS, replace(A, identity="a/2"), B, False),
+        (VMS, A, replace(B, identity="b/2"), False),
         (VMS, A, B, True),
         (VMS, A, replace(B, node="node1"), True),
         (VMS, BESIDE_A, B, False),
