@@ -115,7 +115,8 @@ class DiskCheck:
             line for line in record.lines_of(ReadBack) if line.vm == vm and line.disk == disk
         ]
         self._replaced_s = replacement_times(accesses)
-        self._started_s = {line.copy: line.began_s for line in reversed(accesses)}
+        latest_first = sorted(accesses, key=lambda line: line.began_s, reverse=True)
+        self._started_s = {line.copy: line.began_s for line in latest_first}
         self._unseen = list(_unseen_writes(record, vm, accesses))
         self._gaps = [*self._unseen, *_requested_changes(record, vm)]
         self._examined = 0

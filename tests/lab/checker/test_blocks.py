@@ -96,8 +96,10 @@ ACCESSES = st.builds(
 def test_linearizability_check_agrees_with_brute_force(history: list[Access]) -> None:
     replaced_s = replacement_times(history)
     assume(not has_rewritten_value([*find_zones(history, replaced_s)]))
+    is_linearizable = has_an_order(history, replaced_s)
+    assume(not (is_linearizable and has_late_write_of_a_replaced_copy(history)))
 
-    assert is_wrong(*history) is not has_an_order(history, replaced_s)
+    assert is_wrong(*history) is not is_linearizable
 
 
 WRONG = {
@@ -186,8 +188,25 @@ def test_block_rewritten_with_an_earlier_value_must_hold_the_last_one() -> None:
     assert verdict("I4", [*history, read("2", 7, 8)]) is Verdict.BROKEN
 
 
+def has_late_write_of_a_replaced_copy(history):
+    """Such a write may be linearizable, but loses its successor's: see test_writes.py."""
+    replaced_s = replacement_times(history)
+    started_s = {
+        copy: min(line.began_s for line in history if line.copy == copy) for copy in replaced_s
+    }
+    writes = [line for line in history if line.does == "writes"]
+    return any(
+        started_s[old.copy] < started_s[new.copy]
+        and new.began_s
+        <= (max(old.began_s, replaced_s[old.copy]) if old.ended_s is None else old.ended_s)
+        for old in writes
+        for new in writes
+    )
+
+
 @given(st.lists(ACCESSES, min_size=1, max_size=6))
 def test_values_that_repeat_cause_no_false_violation(history: list[Access]) -> None:
+    assume(not has_late_write_of_a_replaced_copy(history))
     assume(has_an_order(history, replacement_times(history)))
 
     assert not is_wrong(*history)

@@ -94,9 +94,8 @@ def place_on_the_first_node_that_reconnects():
 
 def apply_anti_affinity_to_moves():
     def avoids_its_class(need, node):
-        if need.group.move_to != node or not placement._shares_a_class(
-            need.state, node, need.group
-        ):
+        candidates = placement.Candidates(need.state, need.vm, need.arrival)
+        if need.group.move_to != node or not candidates._shares_a_class(node):
             return None
         refusal = Declined(ErrorCode.NO_OTHER_OWNER, "The target has a group of its class.")
         return Obstacle(refusal, "has a group of its class", "move that group")
