@@ -112,6 +112,14 @@ def _find_losses(record: Record, vm: str, restarts: Sequence[Disruption]) -> Ite
         since_s = min(last.since_s, restart.until_s)
 
 
+def _receivers(record: Record, loss: Loss) -> Iterator[Guest]:
+    """Yield the last line of each copy that was to resume the guest, and never ran it."""
+    for copy in record.copies[loss.restart.vm]:
+        end = copy[-1]
+        if not end.booted and not end.spans and overlap((copy[0].at, end.at), loss.during):
+            yield end
+
+
 def _goes_back(old: Sequence[Guest], new: Sequence[Guest]) -> bool:
     """Return whether a guest resumed from an older state than its last one."""
     before, after = (
@@ -196,7 +204,15 @@ class RestartJudge:
             yield "the lab was stopped"
         if last.ended_by == "guest":
             yield "its workload ended with an error"
-        if (last.does == "gone" and not last.ended_by) or loss.restart.cause == "frozen":
+        is_saved = any("operator" in span.holds for span in (last.spans or ())[-1:])
+        was_handed_over = is_saved or any(
+            each.vm == last.vm and each.decision == "committed"
+            for each in self._attempts
+            if overlap((each.began_s, each.ended_s or math.inf), loss.during)
+        )
+        holders = (last, *_receivers(record, loss)) if was_handed_over else (last,)
+        has_vanished = any(each.does == "gone" and not each.ended_by for each in holders)
+        if has_vanished or loss.restart.cause == "frozen":
             yield "its process crashed, or was killed or frozen by something other than a fault"
         if any(_is_within(each, loss.during) for each in missed_arrivals(record, last.vm)):
             yield "the recorder missed one of its processes"

@@ -50,7 +50,7 @@ SHORT_VERBS = {
 
 FLAGS = ("--yes", "--drain", "--clear-quarantine")
 GUEST_OPTIONS = ("--memory", "--workload", "--fill", "--disk")
-"""The options of `vm create` for which the simulation's own guest stands in."""
+"""The options of `vm create` that the simulation ignores, because it has its own guest."""
 
 ROLES = ("source", "target", "owner", "random")
 TIMING_OPTIONS = ("at", "nth", "for")

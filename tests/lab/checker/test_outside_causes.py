@@ -7,7 +7,7 @@ import pytest
 from lab.checker.finding import Verdict
 from lab.checker.invariants import check_record
 from lab.checker.outside import impact_as_data
-from lab.checker.record import End, Event, Fault, Load, Memory, Program, Request, Status
+from lab.checker.record import Attempt, End, Event, Fault, Load, Memory, Program, Request, Status
 from lab.commands.observers import safety_verdict
 from lab.faults.impact import CUTS_NODE_OFF, LOSES_COORDINATOR, LOSES_NODE, Impact, Scope
 from tests.lab.checker.lines import OBSERVED, SETTINGS, guest, moved, record, runs, verdict, view
@@ -89,6 +89,24 @@ def test_paused_guest_that_ends_must_have_been_saved(is_off, expected):
     lines = [*OBSERVED, *paused, asked("pauseVm"), replace(SETTINGS, at=52, is_off=is_off)]
 
     assert verdict("I41", lines) is expected
+
+
+@pytest.mark.parametrize(("decision", "expected"), [("committed", UNCHECKED), ("aborted", BROKEN)])
+def test_killed_process_on_the_target_matters_only_after_the_commit(decision, expected):
+    waiting = [replace(line, spans=()) for line in runs("node2", 49, 51, booted=False)]
+    attempt = Attempt(
+        at=52,
+        attempt=1,
+        vm="vm1",
+        source="node1",
+        target="node2",
+        decision=decision,
+        began_s=49,
+        ended_s=52,
+        verified=True,
+    )
+
+    assert verdict("I41", restart(*waiting, attempt, holds=("attempt",))) is expected
 
 
 def test_one_stop_explains_one_restart():
