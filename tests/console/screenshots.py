@@ -139,7 +139,7 @@ def migration(ui: Console, lab: ConsoleLab, shoot: Shoot) -> None:
 
 def outage(ui: Console, lab: ConsoleLab, shoot: Shoot) -> None:
     lab.data("fault", "kill", "coordinator", apart=True)
-    expect(ui.page.get_by_role("alert")).to_contain_text("No coordinator answers")
+    expect(ui.page.get_by_role("alert").filter(has_text="No coordinator answers")).to_be_visible()
     shoot("no coordinator")
     lab.data("fault", "restart", "coordinator", apart=True)
     expect(ui.page.get_by_role("alert")).to_have_count(0)

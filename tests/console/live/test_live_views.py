@@ -110,7 +110,7 @@ def test_a_killed_coordinator_is_healed_from_the_banner(ui):
     ui.select("Live View")
     right_click(ui, "Coordinator", "Kill")
     ui.finish("Inject")
-    expect(ui.page.get_by_role("alert")).to_contain_text("No coordinator answers")
+    expect(ui.page.get_by_role("alert").filter(has_text="No coordinator answers")).to_be_visible()
 
     banner = ui.page.get_by_role("status").filter(has_text="coordinator is not running")
     banner.get_by_role("button", name="Heal All").click()

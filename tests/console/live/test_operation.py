@@ -355,7 +355,7 @@ def test_killed_coordinator_marks_the_data_as_stale_until_it_is_back(ui, console
     contact = ui.page.get_by_role("banner").get_by_role("status")
     console_lab.data("fault", "kill", "coordinator")
 
-    expect(ui.page.get_by_role("alert")).to_contain_text("No coordinator answers")
+    expect(ui.page.get_by_role("alert").filter(has_text="No coordinator answers")).to_be_visible()
     expect(contact).to_have_text("Out of date")
     expect(ui.row("sql01")).to_be_visible()
 

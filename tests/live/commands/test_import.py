@@ -135,7 +135,7 @@ personality: 2022
 strict: true
 networks: {lan: {subnet: 10.0.1.0/24, gateway: true}, csv: {subnet: 10.0.2.0/24}}
 quorum: {witness: {share: quorum}}
-san: {luns: [{name: data, size: 1GiB, use: volume}]}
+san: {luns: [{name: data, size: 8GiB, use: volume}]}
 nodes: {a: {memory: 8GiB}, b: , c: , d: }
 condition: {down: [d], paused: [a], witness_failed: true, failed_links: {b: [csv]}}
 vms:

@@ -21,7 +21,7 @@ name: recorded
 timing: {{delay: 2s, threshold: 10}}
 networks: {{lan: {{subnet: 10.0.1.0/24, gateway: true}}}}
 nodes: {{node1: {{memory: 1GiB}}, node2: {{memory: 1GiB}}}}
-vms: {{{VM}: {{guest: linux, memory: 128MiB, node: node1}}}}
+vms: {{{VM}: {{guest: linux, memory: 128MiB, node: node1, start: false}}}}
 """
 
 
@@ -37,6 +37,9 @@ def folder(request, tmp_path, monkeypatch, failure_logs):
 async def test_migration_ends_the_recording_and_is_intact(folder):
     """The guest is booting, so it writes many pages only once."""
     async with LinuxLab(folder) as lab:
+        # Not started by `up`, whose wait for a settled cluster can outlast the boot.
+        await lab.api.post(f"/vms/{VM}/start")
+        await lab.wait_vm(state="Online")
         times = {"duration": "10min", "interval": "5ms"}
         started, text = await lab.api.post(f"/vms/{VM}/recordings", times), ""
 
