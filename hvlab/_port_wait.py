@@ -124,7 +124,8 @@ class PortWait:
             raise Failed(f"VM {self._name} has failed: {vm['reason']}", "vm-failed")
         if vm["state"] == "Offline" and vm["wish"] == "off" and not vm["saved"]:
             await self._check_power_off()
-        if self._boot == (boot := (vm["epoch"], vm["state"])):
+        boot = (vm["epoch"], vm["state"])
+        if boot == self._boot:
             return  # the end of a boot changes one of the two
         if self._earlier is None:
             self._earlier = await self._events(limit=1)

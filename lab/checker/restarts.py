@@ -195,6 +195,17 @@ class RestartJudge:
             if overlap((each.began_s, (each.ended_s or math.inf) + LEAD_S), loss.during)
         ]
 
+    def _was_handed_over(self, loss: Loss) -> bool:
+        """After a save or a migration's commit, another process holds the guest's memory."""
+        last = loss.old[-1]
+        if last.spans and "operator" in last.spans[-1].holds:
+            return True
+        return any(
+            each.vm == last.vm and each.decision == "committed"
+            for each in self._attempts
+            if overlap((each.began_s, each.ended_s or math.inf), loss.during)
+        )
+
     def _unknown_causes(self, loss: Loss) -> Iterator[str]:
         record = self._record
         last = loss.old[-1]
@@ -204,13 +215,7 @@ class RestartJudge:
             yield "the lab was stopped"
         if last.ended_by == "guest":
             yield "its workload ended with an error"
-        is_saved = any("operator" in span.holds for span in (last.spans or ())[-1:])
-        was_handed_over = is_saved or any(
-            each.vm == last.vm and each.decision == "committed"
-            for each in self._attempts
-            if overlap((each.began_s, each.ended_s or math.inf), loss.during)
-        )
-        holders = (last, *_receivers(record, loss)) if was_handed_over else (last,)
+        holders = (last, *_receivers(record, loss)) if self._was_handed_over(loss) else (last,)
         has_vanished = any(each.does == "gone" and not each.ended_by for each in holders)
         if has_vanished or loss.restart.cause == "frozen":
             yield "its process crashed, or was killed or frozen by something other than a fault"
