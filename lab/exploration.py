@@ -9,9 +9,9 @@ from dataclasses import replace
 from rich.table import Table
 
 from cli.io.terminal import Terminal
-from lab.selftest.exploration.deviations import Budget
-from lab.selftest.exploration.parallel import explore, find_scenario
-from lab.selftest.exploration.stories import SCENARIOS, Scenario
+from lab.verify.selftest.exploration.deviations import Budget
+from lab.verify.selftest.exploration.parallel import explore, find_scenario
+from lab.verify.selftest.exploration.stories import SCENARIOS, Scenario
 
 
 def explore_and_print(

@@ -12,14 +12,14 @@ from coordinator.requests import Accepted
 from coordinator.resources.core_groups import CLUSTER_GROUP
 from coordinator.vms.create_request import CreateVm
 from coordinator.vms.group_operations import MoveGroup
-from lab.simulation.administrator import node_rows
-from lab.simulation.cluster import SHARE_WITNESS, WITNESS_BY_MODE, SimCluster, SimConfig
-from lab.simulation.faults.catalog import Cut
-from lab.simulation.invariants import quorum
-from lab.simulation.invariants.stability import check_stability
-from lab.simulation.invariants.status import check_status, watch_vote_counts
-from lab.simulation.invariants.votes import Violation
-from lab.simulation.witness import witness_path
+from lab.verify.simulation.administrator import node_rows
+from lab.verify.simulation.cluster import SHARE_WITNESS, WITNESS_BY_MODE, SimCluster, SimConfig
+from lab.verify.simulation.faults.catalog import Cut
+from lab.verify.simulation.invariants import quorum
+from lab.verify.simulation.invariants.stability import check_stability
+from lab.verify.simulation.invariants.status import check_status, watch_vote_counts
+from lab.verify.simulation.invariants.votes import Violation
+from lab.verify.simulation.witness import witness_path
 from protocol.names import QuorumMode, Timing
 from protocol.windows.personalities import Personality
 from tests.directed_scenarios import ONE, SPEC, THREE, TWO, VM, assert_recovers

@@ -17,11 +17,16 @@ from coordinator.store.interface import Txn
 from coordinator.vms.create_request import CreateVm
 from coordinator.vms.lifecycle import StartVm as StartVmRequest
 from coordinator.vms.lifecycle import StopVm
-from lab.simulation.cluster import SimCluster, SimConfig
-from lab.simulation.faults.catalog import cut_between, cut_from_coordinators, drop_outbound, isolate
-from lab.simulation.invariants.votes import Violation
-from lab.simulation.operators import wave_vm
-from lab.simulation.store import Outcome
+from lab.verify.simulation.cluster import SimCluster, SimConfig
+from lab.verify.simulation.faults.catalog import (
+    cut_between,
+    cut_from_coordinators,
+    drop_outbound,
+    isolate,
+)
+from lab.verify.simulation.invariants.votes import Violation
+from lab.verify.simulation.operators import wave_vm
+from lab.verify.simulation.store import Outcome
 from protocol.messages import Heartbeat, HeartbeatAnswer, StartVm
 from protocol.names import AttemptId, ClusterId, Epoch, NodeName, Step, Term, Timing, Verify, VmName
 

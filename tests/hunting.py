@@ -15,11 +15,11 @@ from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from pathlib import Path
 
-from lab.scenarios.execution import run_simulated
-from lab.scenarios.expectations import Verdict
-from lab.selftest.matrix import cell_runner
-from lab.selftest.matrix.cells import CELLS, Cell
-from lab.selftest.seeds import migration_seeds, rare_seeds, storage_seeds
+from lab.verify.scenarios.execution import run_simulated
+from lab.verify.scenarios.expectations import Verdict
+from lab.verify.selftest.matrix import cell_runner
+from lab.verify.selftest.matrix.cells import CELLS, Cell
+from lab.verify.selftest.seeds import migration_seeds, rare_seeds, storage_seeds
 from tests import mutants
 
 Mutant = Callable[[], AbstractContextManager[None]]

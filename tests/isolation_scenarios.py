@@ -8,11 +8,11 @@ from coordinator.properties import SetProperties
 from coordinator.requests import Accepted, Request, Response
 from coordinator.vms.create_request import CreateVm
 from coordinator.vms.group_operations import MoveGroup
-from lab.selftest.seeds.storage_seeds import ledger_vm
-from lab.simulation.cluster import SimCluster, SimConfig
-from lab.simulation.faults.catalog import NODE_FAULTS, Fault, cut_between
-from lab.simulation.operators import POST_COPY
-from lab.simulation.storage.volume_operators import make_volumes
+from lab.verify.selftest.seeds.storage_seeds import ledger_vm
+from lab.verify.simulation.cluster import SimCluster, SimConfig
+from lab.verify.simulation.faults.catalog import NODE_FAULTS, Fault, cut_between
+from lab.verify.simulation.operators import POST_COPY
+from lab.verify.simulation.storage.volume_operators import make_volumes
 from protocol.names import NodeName, Timing, Verify, VmName, VolumeName
 from protocol.windows.personalities import Personality
 

@@ -43,9 +43,9 @@ from coordinator.txn.state import CoreState
 from coordinator.txn.writer import TxnWriter, WriteSet
 from coordinator.vms import reconciler as vm_reconciler
 from coordinator.vms import saving
-from lab.simulation import guest as simguest
-from lab.simulation import migration as simmigration
-from lab.simulation import vms as simvms
+from lab.verify.simulation import guest as simguest
+from lab.verify.simulation import migration as simmigration
+from lab.verify.simulation import vms as simvms
 from protocol.messages import Decided
 from protocol.names import Decision, Hold, VoteConfig
 from protocol.naming import same_name

@@ -16,7 +16,7 @@ import typer
 import cli.errors
 from lab import command_reference, diagrams
 from lab.__main__ import program
-from lab.checker import invariants, record
+from lab.verify.checker import invariants, record
 from tests.support import command_index
 
 ROOT = Path(__file__).parent.parent

@@ -13,11 +13,11 @@ OWNERS = {
     "console.frame.page",
     "lab.net.relay.io.vm_ports",
     "lab.topology.topology",
-    "lab.simulation.agent",
-    "lab.simulation.cluster",
-    "lab.simulation.node",
-    "lab.simulation.storage.disks",
-    "lab.simulation.storage.volume_clients",
+    "lab.verify.simulation.agent",
+    "lab.verify.simulation.cluster",
+    "lab.verify.simulation.node",
+    "lab.verify.simulation.storage.disks",
+    "lab.verify.simulation.storage.volume_clients",
     "san.io.target",
 }
 

@@ -5,10 +5,10 @@ from contextlib import AbstractContextManager
 
 import pytest
 
-from lab.selftest.matrix.cells import Cell
-from lab.selftest.matrix.moments import Moment
-from lab.simulation.cluster import SimCluster
-from lab.simulation.invariants.votes import Violation
+from lab.verify.selftest.matrix.cells import Cell
+from lab.verify.selftest.matrix.moments import Moment
+from lab.verify.simulation.cluster import SimCluster
+from lab.verify.simulation.invariants.votes import Violation
 from tests import administration_scenarios as administration
 from tests import directed_scenarios, hunting, isolation_scenarios, mutants, vote_scenarios
 

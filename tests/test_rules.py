@@ -35,7 +35,7 @@ MAY_IMPORT_WINDOWS_SIDE = (
     "cli/session.py",
     "lab/bench/cluster/whatif.py",
     "lab/bench/shell.py",
-    "lab/chaos/campaign.py",
+    "lab/verify/chaos/campaign.py",
     "lab/commands/inventory.py",
     "lab/commands/verify/rehearse.py",
     "lab/commands/verify/whatif.py",
@@ -167,14 +167,14 @@ def checker_imports(module: Module) -> Iterator[str]:
 
     The table of what faults may do counts as a part of it. The events' ids are public constants.
     """
-    if not any(map(module.path.is_relative_to, ("lab/checker", "lab/faults/impact.py"))):
+    if not any(map(module.path.is_relative_to, ("lab/verify/checker", "lab/faults/impact.py"))):
         return
     for name in sorted(imports(module)):
         if f"{name}.".startswith("protocol.event_ids."):
             continue
         if name.split(".")[0] in (MAY_IMPORT.keys() - {"lab"}) | IO_MODULES or (
             name.startswith("lab.")
-            and not f"{name}.".startswith(("lab.checker.", "lab.faults.impact."))
+            and not f"{name}.".startswith(("lab.verify.checker.", "lab.faults.impact."))
         ):
             yield f"{module.path} must not import {name}"
 
@@ -446,11 +446,11 @@ INVALID_EXAMPLES: list[tuple[Rule, str, str]] = [
     (forbidden_imports, "coordinator/core.py", "from .io import store"),
     (forbidden_imports, "coordinator/core.py", "from coordinator.io.store import Store"),
     (forbidden_imports, "coordinator/plan/core.py", "from ..io import store"),
-    (checker_imports, "lab/checker/copies.py", "from agent.vm.holds import may_run"),
-    (checker_imports, "lab/checker/copies.py", "from lab.simulation import checker"),
-    (checker_imports, "lab/checker/copies.py", "from protocol.names import Hold"),
-    (checker_imports, "lab/checker/copies.py", "import time"),
-    (checker_imports, "lab/checker/copies.py", "from lab.faults import live"),
+    (checker_imports, "lab/verify/checker/copies.py", "from agent.vm.holds import may_run"),
+    (checker_imports, "lab/verify/checker/copies.py", "from lab.verify.simulation import checker"),
+    (checker_imports, "lab/verify/checker/copies.py", "from protocol.names import Hold"),
+    (checker_imports, "lab/verify/checker/copies.py", "import time"),
+    (checker_imports, "lab/verify/checker/copies.py", "from lab.faults import live"),
     (checker_imports, "lab/faults/impact.py", "from lab.faults import live"),
     (windows_imports, "lab/faults/live.py", "from lab import whatif"),
     (imported_tests, "tests/test_a.py", "from tests.test_b import helper"),
@@ -496,7 +496,7 @@ VALID_EXAMPLES = {
     "agent/io/driver.py": "import asyncio, time\nfrom agent.io import pages\nimport protocol.io",
     "coordinator/__main__.py": "import os\nfrom coordinator.io import driver",
     "lab/demo.py": "import time, agent, coordinator, cli",
-    "lab/checker/copies.py": "import json, pydantic\nfrom lab.checker import record",
+    "lab/verify/checker/copies.py": "import json, pydantic\nfrom lab.verify.checker import record",
     "tests/test_x.py": "import asyncio\nasync def test_x():\n    await asyncio.sleep(0)\n"
     "    check_wave()\ndef test_y():\n    with pytest.raises(ValueError): f()",
     "san/io/file.py": "os.RWF_DSYNC if hasattr(os, 'RWF_DSYNC') else kernel.memfd_create",

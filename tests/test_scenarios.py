@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from lab.scenarios.execution import run_simulated
+from lab.verify.scenarios.execution import run_simulated
 
 FOLDERS = sorted(path.parent for path in (Path(__file__).parent / "scenarios").rglob("script"))
 LINES_MAX = 40

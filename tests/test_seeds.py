@@ -13,20 +13,20 @@ from pathlib import Path
 import pytest
 
 from agent.membership.heartbeat import ONE_REQUEST_THRESHOLD_MIN, SINGLE_SENDS_MAX
-from lab.selftest.seeds.migration_seeds import (
+from lab.verify.selftest.seeds.migration_seeds import (
     LONG_SEED_COUNT,
     PROFILE,
     MigrationRun,
     target_cell,
 )
-from lab.selftest.seeds.random_faults import CELLS, random_config
-from lab.selftest.seeds.runner import Report
-from lab.simulation.seed_pool import map_seeds
+from lab.verify.selftest.seeds.random_faults import CELLS, random_config
+from lab.verify.selftest.seeds.runner import Report
+from lab.verify.simulation.seed_pool import map_seeds
 
 ROOT = Path(__file__).parent.parent
 PRINT_FINGERPRINT = """
 import sys
-from lab.selftest.seeds.migration_seeds import PROFILE
+from lab.verify.selftest.seeds.migration_seeds import PROFILE
 print(PROFILE.run_seed(int(sys.argv[1])).fingerprint)
 """
 SEEDS = range(LONG_SEED_COUNT, LONG_SEED_COUNT + 500)

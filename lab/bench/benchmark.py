@@ -5,11 +5,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from lab.checker.evidence import Evidence, overall_verdict
-from lab.checker.finding import Verdict
 from lab.experiment.labs import OWN_LAB, LabChoice
 from lab.experiment.stats import Note
 from lab.report.page import Section, Table
+from lab.verify.checker.evidence import Evidence, overall_verdict
+from lab.verify.checker.finding import Verdict
 
 
 @dataclass(frozen=True, slots=True)

@@ -17,11 +17,11 @@ from lab.bench.benchmark import (
     verdict_text,
 )
 from lab.bench.shell import HVLAB
-from lab.checker.evidence import Evidence
 from lab.errors import LabError
 from lab.experiment.stats import ratios, spread_text
 from lab.home import Home
 from lab.report.page import Table
+from lab.verify.checker.evidence import Evidence
 
 RATIO_MAX, GROWTH_MAX = 20.0, 1.1
 TOPOLOGY = """

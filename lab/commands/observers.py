@@ -21,11 +21,6 @@ from typing import Any
 from cli.errors import CliError
 from cli.io.client import Client
 from cli.io.runner import run
-from lab.checker.disruptions import Disruption, account_as_data
-from lab.checker.invariants import Finding, check_record
-from lab.checker.migrations import awaits_cleanup
-from lab.checker.record import Guest, Line, Record, Status
-from lab.checker.report import unchecked_parts
 from lab.commands.clients import run_clients
 from lab.commands.guest_resets import Clocks, after_restore, before_restore, prepare_guests
 from lab.commands.labs import reach_lab
@@ -38,7 +33,12 @@ from lab.net.vmswitch.config import switch_folder
 from lab.net.vmswitch.control import probe_port
 from lab.polling import Poll
 from lab.process.clock import STEADY_OFFSET_S, to_timestamp
-from lab.recording.live import LiveRecorder
+from lab.verify.checker.disruptions import Disruption, account_as_data
+from lab.verify.checker.invariants import Finding, check_record
+from lab.verify.checker.migrations import awaits_cleanup
+from lab.verify.checker.record import Guest, Line, Record, Status
+from lab.verify.checker.report import unchecked_parts
+from lab.verify.recording.live import LiveRecorder
 
 Data = dict[str, Any]
 

@@ -18,15 +18,15 @@ from cli.errors import CliError
 from lab.errors import LabError
 
 RESULT_CLASSES = {
-    "lab.checker.evidence": ("Evidence",),
+    "lab.verify.checker.evidence": ("Evidence",),
     "collections": ("Counter",),
-    "lab.checker.disruptions": ("Disruption",),
-    "lab.scenarios.judged.result": ("ChaosResult", "RunStats"),
-    "lab.chaos.storage.rounds": ("Outcome",),
+    "lab.verify.checker.disruptions": ("Disruption",),
+    "lab.verify.scenarios.judged.result": ("ChaosResult", "RunStats"),
+    "lab.verify.chaos.storage.rounds": ("Outcome",),
     "lab.containers.remote_messages": ("PartialResult", "Reply", "_rebuild_error"),
-    "lab.scenarios.expectations": ("Verdict",),
-    "lab.scenarios.history": ("ExecutedCommand", "History", "Span"),
-    "lab.scenarios.lab_state": ("LabState", "StoredState"),
+    "lab.verify.scenarios.expectations": ("Verdict",),
+    "lab.verify.scenarios.history": ("ExecutedCommand", "History", "Span"),
+    "lab.verify.scenarios.lab_state": ("LabState", "StoredState"),
 }
 
 

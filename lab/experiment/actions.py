@@ -7,8 +7,8 @@ from dataclasses import dataclass, field
 from lab.faults.catalog import find
 from lab.faults.live import LINUX_VM, LIVE_FAULTS, TargetKind
 from lab.faults.options import FIELDS, parse_trigger
-from lab.scenarios.live_commands import parse_fault
 from lab.topology.marked_yaml import did_you_mean
+from lab.verify.scenarios.live_commands import parse_fault
 
 LIVE_MIGRATION = "live-migration"
 QUICK_MIGRATION = "quick-migration"

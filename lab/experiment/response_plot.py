@@ -3,11 +3,11 @@
 from collections.abc import Iterator, Sequence
 from typing import TypedDict
 
-from lab.checker.disruptions import HOST_OVERLOAD, Disruption
 from lab.experiment.runs import Run, by_outcome, of_case, with_outcome
 from lab.report.chart import Axis, Series, draw
 from lab.report.page import Section
 from lab.report.plots import BLACKOUT, COLOURS, ROUND
+from lab.verify.checker.disruptions import HOST_OVERLOAD, Disruption
 from protocol.api.attempts import Attempt
 from protocol.names import Step
 

@@ -6,9 +6,6 @@ import statistics
 from collections.abc import AsyncIterator, Collection, Sequence
 from dataclasses import dataclass, field
 
-from lab.checker import disruptions
-from lab.checker.disruptions import Disruption
-from lab.checker.record import Access, Line, Record
 from lab.cluster import Cluster
 from lab.errors import LabError
 from lab.experiment.case import Case
@@ -16,8 +13,11 @@ from lab.experiment.response_plot import create_timeline
 from lab.experiment.runs import Run
 from lab.experiment.testbed import Testbed
 from lab.process.clock import steady_time
-from lab.recording.background import recording_guests
-from lab.recording.clients import LiveClients
+from lab.verify.checker import disruptions
+from lab.verify.checker.disruptions import Disruption
+from lab.verify.checker.record import Access, Line, Record
+from lab.verify.recording.background import recording_guests
+from lab.verify.recording.clients import LiveClients
 from protocol.api.attempts import Attempt
 from protocol.workload import block_bytes, parse_workload, uses_disk
 

@@ -33,9 +33,9 @@ from lab.process.procfs import machine_memory_bytes, with_variable
 from lab.process.spawn import kill
 from lab.process.watchdog import use_watchdog
 from lab.rehearsal.template import Template
-from lab.scenarios.live.speed import faster_topology
 from lab.topology.checks import check_machine
 from lab.topology.topology import Timing, Topology, Vm
+from lab.verify.scenarios.live.speed import faster_topology
 from protocol.workload import MEMORY_WORKLOADS, SERVICE_BYTES_MIN, uses_disk
 
 SPEED = 60

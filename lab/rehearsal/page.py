@@ -11,7 +11,7 @@ from lab.rehearsal.run import Place, Run
 from lab.rehearsal.time_line import build_lanes
 from lab.report.page import Machine, Page, Section, Summary, Table, Tone, render_page
 from lab.report.time_line import render_lanes
-from lab.scenarios.expectations import Verdict
+from lab.verify.scenarios.expectations import Verdict
 from protocol.units import plural
 
 CONTEXT_LINES = 6

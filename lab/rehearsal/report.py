@@ -16,7 +16,7 @@ from lab.rehearsal.results import CLEAN, CaseResult, Results
 from lab.rehearsal.run import describe_place
 from lab.rehearsal.story import tell
 from lab.rehearsal.subject import outside_commands
-from lab.scenarios.expectations import Verdict
+from lab.verify.scenarios.expectations import Verdict
 from protocol.units import plural
 
 OUTPUT_LINES = 15

@@ -14,8 +14,8 @@ from lab.rehearsal.plan import rank
 from lab.rehearsal.run import Run
 from lab.rehearsal.stubs import Stubs
 from lab.rehearsal.subject import Subject
-from lab.scenarios.expectations import Verdict
-from lab.scenarios.results import worst_verdict
+from lab.verify.scenarios.expectations import Verdict
+from lab.verify.scenarios.results import worst_verdict
 from protocol.windows.personalities import Personality
 
 CLEAN = "clean"

@@ -15,16 +15,16 @@ from functools import cached_property, partial
 from multiprocessing.connection import Connection
 from typing import Any
 
-from lab.checker.evidence import Evidence
-from lab.scenarios.execution import play
-from lab.scenarios.expectations import Verdict
-from lab.scenarios.history import History
-from lab.scenarios.metrics import find_handovers, find_stops, guest_evidence, summarize
-from lab.scenarios.results import worst_verdict
-from lab.scenarios.script import parse
-from lab.scenarios.simulated.runner import SimScenarioRunner
-from lab.scenarios.simulated.settling import SETTLED_WITHIN_S
 from lab.topology.topology import Topology
+from lab.verify.checker.evidence import Evidence
+from lab.verify.scenarios.execution import play
+from lab.verify.scenarios.expectations import Verdict
+from lab.verify.scenarios.history import History
+from lab.verify.scenarios.metrics import find_handovers, find_stops, guest_evidence, summarize
+from lab.verify.scenarios.results import worst_verdict
+from lab.verify.scenarios.script import parse
+from lab.verify.scenarios.simulated.runner import SimScenarioRunner
+from lab.verify.scenarios.simulated.settling import SETTLED_WITHIN_S
 from lab.whatif import memory, unknowns, wiring
 from lab.whatif.cases import Case, Kind
 from lab.whatif.findings import SettledCluster

@@ -17,12 +17,12 @@ from coordinator.requests import Declined
 from coordinator.storage.vm import requirements
 from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
-from lab.scenarios.lab_state import Placement
-from lab.scenarios.simulated import settling
-from lab.simulation.cluster import SimCluster
-from lab.simulation.topology.model import name_list
 from lab.topology.memory import usable_bytes, usual_reserve_mb
 from lab.topology.topology import Topology
+from lab.verify.scenarios.lab_state import Placement
+from lab.verify.scenarios.simulated import settling
+from lab.verify.simulation.cluster import SimCluster
+from lab.verify.simulation.topology.model import name_list
 from lab.whatif import memory, remedies, wiring
 from lab.whatif.cases import Case, Kind
 from lab.whatif.remedies import Finding, Level, Remedy

@@ -4,8 +4,8 @@ from collections import Counter
 
 from coordinator.groups.dynamic_memory import Claim
 from coordinator.store.rows import VmRow
-from lab.scenarios.lab_state import Placement
-from lab.simulation.cluster import SimCluster
+from lab.verify.scenarios.lab_state import Placement
+from lab.verify.simulation.cluster import SimCluster
 
 
 def gib(size_bytes: int) -> str:

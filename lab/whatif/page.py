@@ -6,10 +6,10 @@ from datetime import date
 
 import hvlab
 from lab.report.page import TONES, Page, Summary, Tone, render_page
-from lab.scenarios.expectations import Verdict
-from lab.scenarios.results import worst_verdict
 from lab.topology.memory import usable_bytes
 from lab.topology.topology import Topology
+from lab.verify.scenarios.expectations import Verdict
+from lab.verify.scenarios.results import worst_verdict
 from lab.whatif import report, summary
 from lab.whatif.answers import Answer, overall_verdict
 from lab.whatif.cases import Scope

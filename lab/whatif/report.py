@@ -5,8 +5,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 
 from lab.report.page import Table
-from lab.simulation.topology.model import left_out, name_list
 from lab.topology.topology import Topology
+from lab.verify.simulation.topology.model import left_out, name_list
 from lab.whatif import summary
 from lab.whatif.answers import Answer
 from lab.whatif.cases import SAMPLES, Case, Scope, all_cases, cases_of

@@ -2,9 +2,9 @@
 
 from collections.abc import Iterator, Sequence
 
-from lab.scenarios.expectations import Verdict
-from lab.simulation.topology.model import name_list
 from lab.topology.topology import Topology
+from lab.verify.scenarios.expectations import Verdict
+from lab.verify.simulation.topology.model import name_list
 from lab.whatif.answers import Answer, overall_verdict
 from lab.whatif.cases import Kind, Scope, all_cases
 from lab.whatif.remedies import Level

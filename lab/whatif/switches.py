@@ -3,10 +3,10 @@
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 
-from lab.scenarios.lab_state import Placement
-from lab.simulation.topology.model import name_list
 from lab.topology.topology import Topology
 from lab.topology.uplinks import uplinks_of
+from lab.verify.scenarios.lab_state import Placement
+from lab.verify.simulation.topology.model import name_list
 from lab.whatif import wiring
 from lab.whatif.cases import Case
 from lab.whatif.remedies import Finding, Level

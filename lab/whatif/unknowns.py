@@ -7,9 +7,9 @@ from collections.abc import Iterator, Sequence, Set
 from dataclasses import replace
 from typing import assert_never
 
-from lab.simulation.topology.model import name_list
 from lab.topology.condition import Difference, Unknown
 from lab.topology.topology import Topology
+from lab.verify.simulation.topology.model import name_list
 from lab.whatif.cases import Case, Kind
 from lab.whatif.remedies import Finding, Level, Remedy
 from protocol.naming import escape_controls

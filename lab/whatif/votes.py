@@ -7,8 +7,8 @@ from coordinator import properties
 from coordinator.quorum.assignment import is_dynamic
 from coordinator.quorum.majority import has_quorum
 from coordinator.txn.state import CoreState
-from lab.simulation.topology.model import name_list
 from lab.topology.topology import Topology
+from lab.verify.simulation.topology.model import name_list
 from lab.whatif import remedies, wiring
 from lab.whatif.cases import Case
 from lab.whatif.remedies import Remedy

@@ -39,7 +39,6 @@ from cli.results import OperationFailed
 from cli.waiting import GroupFailed, MovedElsewhere, Superseded, VmFailed
 from coordinator.migration.machine import State
 from lab.bench.linux.clients import GuestLost
-from lab.checker.record import KINDS
 from lab.commands.program import program
 from lab.commands.traces import BadTrace
 from lab.containers.shared_folder import ContainerStopped
@@ -58,16 +57,17 @@ from lab.experiment import design
 from lab.experiment.conditions import Unsupported
 from lab.experiment.testbed import NotAvailable
 from lab.faults.catalog import CATALOG
-from lab.scenarios.execution import Diverged
-from lab.scenarios.judged.runner import InvariantViolated
-from lab.scenarios.live.triggers import TriggerMissed
-from lab.selftest.matrix.cell_runner import CellResult, Verdict
-from lab.selftest.matrix.cells import CELLS
-from lab.selftest.matrix.report import to_json
-from lab.simulation.faults.catalog import FAULTS
-from lab.simulation.faults.storage import STORAGE_FAULTS
 from lab.topology.importing.collected import Cluster as CollectedCluster
 from lab.topology.topology import builtin_names, topology_schema
+from lab.verify.checker.record import KINDS
+from lab.verify.scenarios.execution import Diverged
+from lab.verify.scenarios.judged.runner import InvariantViolated
+from lab.verify.scenarios.live.triggers import TriggerMissed
+from lab.verify.selftest.matrix.cell_runner import CellResult, Verdict
+from lab.verify.selftest.matrix.cells import CELLS
+from lab.verify.selftest.matrix.report import to_json
+from lab.verify.simulation.faults.catalog import FAULTS
+from lab.verify.simulation.faults.storage import STORAGE_FAULTS
 from lab.winrm.inventory import Connection, build_inventory
 from protocol.error_codes import OTHER_STATUSES, ErrorCode
 from protocol.event_ids import EventId

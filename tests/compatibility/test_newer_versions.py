@@ -9,8 +9,8 @@ import pytest
 
 from agent.io.state_dir import read_record as read_node_record
 from coordinator.store.io.sqlite_backup import restore
-from lab.checker.record import InvalidRecord
-from lab.checker.record import read_record as read_run_record
+from lab.verify.checker.record import InvalidRecord
+from lab.verify.checker.record import read_record as read_run_record
 from protocol.errors import Refused, StoreError
 from san.reservation_record import BadRecord
 from san.reservation_record import read_record as read_reservations

@@ -25,12 +25,12 @@ from coordinator.history.summary import SUMMARY, Summary
 from coordinator.store import database
 from coordinator.store.cache import StoreCache
 from coordinator.store.io.sqlite_check import check_store
-from lab.checker.record import read_record, serialize_line
 from lab.faults.listing import Listing
 from lab.home import read_record as read_lab
 from lab.topology.importing.cluster import import_cluster
 from lab.topology.importing.collected import load_collected
 from lab.topology.topology import load_topology
+from lab.verify.checker.record import read_record, serialize_line
 from protocol.names import DEVICE_STATE_BYTES
 from protocol.traces.io.files import load_trace
 from protocol.vm_files import VhdPath, child_record_path, recorded_parent

@@ -2,8 +2,8 @@
 
 import pytest
 
-from lab.scenarios.script import parse
-from lab.scenarios.script_checks import find_error
+from lab.verify.scenarios.script import parse
+from lab.verify.scenarios.script_checks import find_error
 from tests.compatibility import wire
 from tests.compatibility.pins import RELEASES, added_by, assert_kept, pinned
 from tests.compatibility.surfaces import SURFACES

@@ -23,7 +23,7 @@ from coordinator.membership.forming import FormCluster
 from coordinator.requests import Request, Response
 from coordinator.store.interface import Result
 from coordinator.vms.create_request import CreateVm
-from lab.simulation.store import MemoryStore
+from lab.verify.simulation.store import MemoryStore
 from protocol.messages import FromAgent
 from protocol.names import NodeName, VmName
 from tests.coordinator.agent import FakeAgent

@@ -11,15 +11,15 @@ import pydantic
 import pytest
 
 from coordinator.resources.io.schemas import SettingsBody
-from lab.checker.record import KINDS
 from lab.errors import TopologyError
 from lab.experiment.design import load_experiment
-from lab.scenarios.script import ScriptError, parse
-from lab.scenarios.script_checks import find_error
 from lab.topology.importing.cluster import import_cluster
 from lab.topology.importing.collected import Cluster
 from lab.topology.importing.naming import Namespace, host_name
 from lab.topology.topology import Topology, parse_topology
+from lab.verify.checker.record import KINDS
+from lab.verify.scenarios.script import ScriptError, parse
+from lab.verify.scenarios.script_checks import find_error
 from protocol.naming import name_key
 
 LAB = {

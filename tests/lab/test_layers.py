@@ -66,7 +66,7 @@ def test_only_entry_points_import_the_self_tests():
         module
         for module, imported in import_graph("lab").items()
         for name in imported
-        if name.startswith("lab.selftest") and not module.startswith("lab.selftest")
+        if name.startswith("lab.verify.selftest") and not module.startswith("lab.verify.selftest")
     }
 
     assert importers == SELFTEST_ENTRY_POINTS

@@ -4,10 +4,10 @@ import pytest
 
 from cli.errors import UsageError
 from coordinator.vms.io.creation_schemas import CreateBody
-from lab.checker.record import InvalidRecord, read_record
 from lab.errors import LabError, TopologyError
-from lab.scenarios.execution import load_script
 from lab.topology.topology import load_topology, parse_topology
+from lab.verify.checker.record import InvalidRecord, read_record
+from lab.verify.scenarios.execution import load_script
 
 TOPOLOGY = """# Zürich
 name: small

@@ -13,8 +13,8 @@ from coordinator.migration.migrate_request import MigrateVm
 from coordinator.store.cache import StoreCache
 from coordinator.store.changes import ChangeLog
 from coordinator.vms.create_request import CreateVm
-from lab.selftest.seeds.storage_seeds import ledger_vm, make_volumes
-from lab.simulation.cluster import SimCluster, SimConfig
+from lab.verify.selftest.seeds.storage_seeds import ledger_vm, make_volumes
+from lab.verify.simulation.cluster import SimCluster, SimConfig
 from protocol.names import Outcome, Verify
 
 NODES = ("node1", "node2")

@@ -4,9 +4,9 @@ import json
 
 from cli.io.client import Client
 from cli.paths import path
-from lab.simulation.topology.api import run_client
-from lab.simulation.topology.cluster import TopologyCluster
 from lab.topology.topology import parse_topology
+from lab.verify.simulation.topology.api import run_client
+from lab.verify.simulation.topology.cluster import TopologyCluster
 from tests.compatibility.pins import leaves
 
 LISTS = """cluster/properties quorum nodes switches networks migration-networks disks volumes vhds

@@ -24,7 +24,6 @@ from lab.bench.benchmark import (
     goal_evidence,
     verdict_text,
 )
-from lab.checker.evidence import Evidence
 from lab.cluster import Cluster, Data, make_topology, running_cluster
 from lab.deploy.launch import Programs
 from lab.errors import LabError
@@ -32,6 +31,7 @@ from lab.experiment.conditions import Unsupported
 from lab.experiment.stats import percentile
 from lab.home import Home
 from lab.report.page import Table
+from lab.verify.checker.evidence import Evidence
 from protocol.event_ids import EventId
 from protocol.io.clock import boottime
 from protocol.units import exact_size, plural

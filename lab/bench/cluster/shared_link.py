@@ -29,13 +29,13 @@ from lab.bench.cluster.heartbeats import (
     Load,
     heartbeat_stats,
 )
-from lab.checker.evidence import Evidence
 from lab.cluster import Cluster, running_cluster
 from lab.deploy.launch import Programs
 from lab.home import Home
 from lab.net.netns.fabric import NetnsFabric
 from lab.report.page import Table
 from lab.topology.topology import Topology, find_topology
+from lab.verify.checker.evidence import Evidence
 from protocol.io.clock import boottime
 
 PAIRS = (("node1", "node2"), ("node3", "node4"))

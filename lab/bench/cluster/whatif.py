@@ -14,9 +14,9 @@ from lab.bench.benchmark import (
     goal_evidence,
     verdict_text,
 )
-from lab.checker.evidence import Evidence
 from lab.report.page import Table
 from lab.topology.topology import Topology, parse_topology
+from lab.verify.checker.evidence import Evidence
 from lab.whatif.answers import answer_cases
 from lab.whatif.cases import cases_of
 

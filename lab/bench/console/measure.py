@@ -23,7 +23,6 @@ from lab.bench.benchmark import (
 )
 from lab.bench.cluster import scale
 from lab.bench.console.browser import Tab, chromium, console_tab
-from lab.checker.evidence import Evidence
 from lab.cluster import Cluster, running_cluster
 from lab.experiment.stats import Note, Spread, format_number, interleaved
 from lab.experiment.testbed import (
@@ -36,6 +35,7 @@ from lab.experiment.testbed import (
 )
 from lab.home import Home
 from lab.report.page import Table
+from lab.verify.checker.evidence import Evidence
 from protocol.units import exact_size, plural
 
 if TYPE_CHECKING:

@@ -6,8 +6,8 @@ from typing import Any
 
 from lab.bench.benchmark import goal_evidence, not_measured, outcome
 from lab.bench.labels import label
-from lab.checker.evidence import Evidence
 from lab.experiment.stats import Spread, format_number
+from lab.verify.checker.evidence import Evidence
 
 
 @dataclass(frozen=True, slots=True)

@@ -24,7 +24,6 @@ from lab.bench.migration.comparison_runner import SEED, qemu_config
 from lab.bench.qemu.driver import NodePair, measure_migration
 from lab.bench.qemu.guests import Qemu
 from lab.bench.qemu.qmp import QemuLoad
-from lab.checker.evidence import Evidence
 from lab.cluster import ANY_PORT
 from lab.errors import LabError
 from lab.experiment.case import Case
@@ -34,6 +33,7 @@ from lab.experiment.theory import PAYLOAD_SHARE
 from lab.net.fabric.layout import Fabric
 from lab.net.netns.fabric import NetnsFabric
 from lab.report.page import Table
+from lab.verify.checker.evidence import Evidence
 from protocol.names import Fill
 from protocol.workload import parse_workload
 

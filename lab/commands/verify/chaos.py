@@ -19,9 +19,9 @@ from lab.process.interrupts import cancel_on_signals
 
 if TYPE_CHECKING:
     from lab.net.fabric.layout import Fabric
-    from lab.scenarios.judged.live_runs import LiveEnvironment
-    from lab.scenarios.judged.result import ChaosResult
-    from lab.scenarios.judged.schedule import Schedule
+    from lab.verify.scenarios.judged.live_runs import LiveEnvironment
+    from lab.verify.scenarios.judged.result import ChaosResult
+    from lab.verify.scenarios.judged.schedule import Schedule
 
 SEED_RANGE = 1_000_000
 """Without --seed, the seed is drawn from this range."""
@@ -110,11 +110,11 @@ def chaos(
 
     Exit codes: 0 all invariants held, 1 one was violated, 4 the run was inconclusive.
     """
-    from lab.chaos import campaign  # deferred: slow to import
-    from lab.chaos.summary import format_summary, summarize
-    from lab.scenarios.execution import SIMULATED, find_fabric
-    from lab.scenarios.judged.playing import load_schedule
-    from lab.scenarios.results import EXIT_CODES, worst_verdict
+    from lab.verify.chaos import campaign  # deferred: slow to import
+    from lab.verify.chaos.summary import format_summary, summarize
+    from lab.verify.scenarios.execution import SIMULATED, find_fabric
+    from lab.verify.scenarios.judged.playing import load_schedule
+    from lab.verify.scenarios.results import EXIT_CODES, worst_verdict
 
     note = progress_printer(as_json)
     if storage:
@@ -191,7 +191,7 @@ def _prepare_guests(
     """Return whether the VMs run Linux, after checking that they can."""
     from lab.cluster import prepare_linux_guests
     from lab.net.fabric.layout import COMPOSE
-    from lab.scenarios.simulated.runner import STAND_INS
+    from lab.verify.scenarios.simulated.runner import STAND_INS
 
     if guest is not None and schedule is not None:
         raise UsageError(
@@ -221,8 +221,8 @@ def run_storage(
     as_json: bool,
 ) -> int:
     """Run the storage rounds on a lab in `where`, print the result and return the exit code."""
-    from lab.chaos.storage.rounds import run_storage_chaos, summary_lines
-    from lab.scenarios.results import EXIT_CODES
+    from lab.verify.chaos.storage.rounds import run_storage_chaos, summary_lines
+    from lab.verify.scenarios.results import EXIT_CODES
 
     with lab_environment(lab_home, fabric, note) as environment:
         outcome = run(cancel_on_signals(run_storage_chaos(seed, rounds, environment)))
@@ -241,7 +241,7 @@ def save_failure(
     note: Callable[[str], None],
 ) -> Path:
     """Shrink the failing run, save it as a scenario, and return the file's path."""
-    from lab.chaos import campaign
+    from lab.verify.chaos import campaign
 
     schedule, summary = run(
         cancel_on_signals(campaign.shrink_failure(chaos_run, environment, tries))
@@ -256,8 +256,8 @@ def run_simulated(
 ) -> None:
     """Run the simulated seeds with a progress bar, and add each to `results` as it ends."""
     from cli.io.terminal import Terminal
-    from lab.chaos import campaign
-    from lab.simulation.seed_pool import collect_reports
+    from lab.verify.chaos import campaign
+    from lab.verify.simulation.seed_pool import collect_reports
 
     at_once = processes or len(os.sched_getaffinity(0))
     count, runs = campaign.run_simulated_campaign(seed, minutes, at_once)
@@ -278,7 +278,7 @@ def lab_environment(
     from lab.containers.temporary_lab import engine_for
     from lab.deploy.guard import guarded
     from lab.deploy.reaper import reaping
-    from lab.scenarios.judged.live_runs import LiveEnvironment
+    from lab.verify.scenarios.judged.live_runs import LiveEnvironment
 
     with engine_for(backend.name, note), guarded(lab_home), reaping(lab_home) as reaper:
         yield LiveEnvironment(lab_home, backend, reaper.register, note, cancel_on_signals)

@@ -20,7 +20,7 @@ from lab.home import LabRecord
 from protocol.io.text_file import read_text_file
 
 if TYPE_CHECKING:
-    from lab.checker.record import Line
+    from lab.verify.checker.record import Line
 
 
 def record(
@@ -36,7 +36,7 @@ def record(
     """
     lab = reach_lab(name)
     api = find_api(name)
-    from lab.recording.file import new_record  # deferred: slow to import
+    from lab.verify.recording.file import new_record  # deferred: slow to import
 
     with new_record(file) as write:
         progress_printer(as_json)(f"Recording {lab.name} to {file}. Press Ctrl-C to stop.")
@@ -49,7 +49,7 @@ def record(
 
 async def _record(lab: LabRecord, url: str, write: "Callable[[Line], None]") -> None:
     """Record until the lab stops or a SIGINT, SIGTERM or SIGHUP arrives."""
-    from lab.recording.live import LiveRecorder
+    from lab.verify.recording.live import LiveRecorder
 
     api = Client(url)
     recorder = LiveRecorder(lab, api, write)
@@ -74,10 +74,10 @@ def check(
     Exit codes: 0 no invariant is violated, 1 one is violated, 4 the record shows too little to
     decide.
     """
-    from lab.checker.disruptions import account_as_data
-    from lab.checker.invariants import check_record  # deferred: slow to import
-    from lab.checker.record import RECORD_BYTES_MAX, InvalidRecord, read_record
-    from lab.checker.report import as_data, format_report
+    from lab.verify.checker.disruptions import account_as_data
+    from lab.verify.checker.invariants import check_record  # deferred: slow to import
+    from lab.verify.checker.record import RECORD_BYTES_MAX, InvalidRecord, read_record
+    from lab.verify.checker.report import as_data, format_report
 
     try:
         text = re.findall(r"[^\n]*\n|[^\n]+", read_text_file(file, RECORD_BYTES_MAX))

@@ -185,8 +185,8 @@ def rehearse(
     from lab.rehearsal.surroundings import surroundings
     from lab.rehearsal.trial import Setup
     from lab.report.page import Machine
-    from lab.scenarios.results import EXIT_CODES
     from lab.topology.effects import unused_keys
+    from lab.verify.scenarios.results import EXIT_CODES
     from protocol.windows.personalities import Personality
 
     if function and is_program:

@@ -19,8 +19,8 @@ from lab.process.interrupts import cancel_on_signals
 from protocol.units import plural
 
 if TYPE_CHECKING:
-    from lab.scenarios.results import ScenarioResult
-    from lab.simulation.cluster import ClusterHook
+    from lab.verify.scenarios.results import ScenarioResult
+    from lab.verify.simulation.cluster import ClusterHook
 
 
 def play(
@@ -63,8 +63,8 @@ def play(
 
     Exit codes: 0 all passed, 1 one failed, 4 one was inconclusive.
     """
-    from lab.recording.simulated import recording
-    from lab.scenarios.results import EXIT_CODES, as_junit, worst_verdict
+    from lab.verify.recording.simulated import recording
+    from lab.verify.scenarios.results import EXIT_CODES, as_junit, worst_verdict
 
     if record is not None and (fabric != "simulated" or len(scripts) > 1):
         raise UsageError(
@@ -77,7 +77,7 @@ def play(
         reports.append((junit, as_junit))
     if html is not None:
         from lab.report.page import Machine
-        from lab.scenarios.report import render_report
+        from lab.verify.scenarios.report import render_report
 
         reports.append((html, partial(render_report, Machine.current(), shlex.join(sys.argv))))
     finished_runs = []
@@ -115,9 +115,9 @@ def run_scripts(
     from lab.cluster import prepare_linux_guests
     from lab.containers.temporary_lab import engine_for
     from lab.deploy.reaper import reaping
-    from lab.scenarios import execution as playing  # deferred: slow to import
-    from lab.scenarios.judged.live_runs import LiveEnvironment
-    from lab.scenarios.judged.playing import load_schedule, play_judged
+    from lab.verify.scenarios import execution as playing  # deferred: slow to import
+    from lab.verify.scenarios.judged.live_runs import LiveEnvironment
+    from lab.verify.scenarios.judged.playing import load_schedule, play_judged
 
     backend, note = playing.find_fabric(fabric), progress_printer(as_json)
     loaded = {path: playing.load_script(path) for path in scripts}

@@ -114,8 +114,8 @@ def _run_seeds(
     console: rich.console.Console,
 ) -> bool:
     """Replay one seed in detail, or run a range of seeds. Return whether all passed."""
-    from lab.recording.simulated import recording
-    from lab.selftest.seeds import (
+    from lab.verify.recording.simulated import recording
+    from lab.verify.selftest.seeds import (
         lasting_seeds,
         migration_seeds,
         quorum_seeds,
@@ -141,8 +141,8 @@ def _run_seeds(
 
 
 def _run_exhaustive(console: rich.console.Console) -> bool:
-    from lab.selftest.matrix.runner import all_passed, run_matrix
-    from lab.selftest.partitions.tables import run_partitions
+    from lab.verify.selftest.matrix.runner import all_passed, run_matrix
+    from lab.verify.selftest.partitions.tables import run_partitions
 
     return all([run_partitions(2, console), all_passed(run_matrix(console=console))])
 
@@ -151,8 +151,8 @@ def _run_matrix(seed: int | None, html: Path | None, as_json: bool) -> bool:
     """Run the fault matrix and write the requested reports. Return whether it passed."""
     check_folders(html)
     from lab.report.page import Machine
-    from lab.selftest.matrix import report
-    from lab.selftest.matrix.runner import all_passed, run_matrix
+    from lab.verify.selftest.matrix import report
+    from lab.verify.selftest.matrix.runner import all_passed, run_matrix
 
     machine, began = Machine.current(), time.monotonic()
     seed_count = run_matrix(seed, console=Terminal(stderr=as_json))

@@ -57,8 +57,8 @@ def whatif(
     the SAN, which no VM survives, counts only if --case names it. To judge only single failures,
     add --skip maintenance --skip site.
     """
-    from lab.scenarios.results import EXIT_CODES
     from lab.topology.topology import find_topology
+    from lab.verify.scenarios.results import EXIT_CODES
     from lab.whatif import report, summary
     from lab.whatif.answers import answer_cases, overall_verdict
     from lab.whatif.cases import cases_of

@@ -14,7 +14,7 @@ from coordinator.resources.control import SetResource
 from coordinator.store.interface import Put, Txn
 from coordinator.store.rows import event_key
 from coordinator.vms.lifecycle import DeleteVm
-from lab.simulation.store import MemoryStore
+from lab.verify.simulation.store import MemoryStore
 from protocol.names import Verify
 from protocol.windows.personalities import Personality
 from tests.coordinator.operating import accepted, add_vm, formed_as

@@ -6,7 +6,7 @@ from typing import Any
 from coordinator.eventlog import entries
 from coordinator.quorum.reconfigure import SetWeight
 from coordinator.vms.create_request import CreateVm
-from lab.simulation.store import MemoryStore
+from lab.verify.simulation.store import MemoryStore
 from protocol.names import VmName
 from tests.coordinator.builders import MIB, C, spec
 from tests.coordinator.driver import World, another, with_vm

@@ -8,7 +8,7 @@ from coordinator.quorum.force import ForceQuorum
 from coordinator.quorum.reconfigure import SetWeight
 from coordinator.requests import Accepted, Declined
 from coordinator.vms.lifecycle import StartVm
-from lab.simulation.store import MemoryStore
+from lab.verify.simulation.store import MemoryStore
 from protocol.names import Verify, ViewNumber, VmName
 from tests.coordinator.builders import MOVE, SQL, TIMING, A, B, C
 from tests.coordinator.driver import World, another, formed, with_vm

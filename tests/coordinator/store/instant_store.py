@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import AsyncGenerator
 
 from coordinator.store.interface import Result, Row, Txn
-from lab.simulation.store import MemoryStore
+from lab.verify.simulation.store import MemoryStore
 from protocol.errors import StoreError
 
 

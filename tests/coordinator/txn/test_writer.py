@@ -10,7 +10,7 @@ from coordinator.requests import Declined
 from coordinator.store.interface import Applied, Indefinite, StaleTerm
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import Committed, Dropped, TermLost, TxnWriter, WriteSet
-from lab.simulation.store import MemoryStore
+from lab.verify.simulation.store import MemoryStore
 from protocol.error_codes import ErrorCode
 from protocol.names import Term
 from tests.coordinator.builders import config

@@ -4,9 +4,9 @@ from pathlib import Path
 import pytest
 from typer.testing import CliRunner, Result
 
-from lab.checker.record import End, Line, serialize_line
 from lab.commands.program import program
-from tests.lab.checker.lines import LAB, runs
+from lab.verify.checker.record import End, Line, serialize_line
+from tests.lab.verify.checker.lines import LAB, runs
 
 WELL = [LAB, *runs("node1", 1.0, 5.0), *runs("node2", 6.0, 9.0, epoch=2), End(at=9.0)]
 TWICE = [LAB, *runs("node1", 1.0, 7.0), *runs("node2", 6.0, 9.0, epoch=2), End(at=9.0)]

@@ -15,7 +15,7 @@ import sys, lab.__main__, cli.pwsh.io.command
 {statement}
 print(*sys.modules)
 """
-SLOW = {"aiohttp", "numpy", "pydantic", "yaml", "lab.simulation.cluster"}
+SLOW = {"aiohttp", "numpy", "pydantic", "yaml", "lab.verify.simulation.cluster"}
 
 
 def commands(app: typer.Typer) -> set[str]:

@@ -5,7 +5,6 @@ from pathlib import Path
 import pytest
 
 from cli.errors import RequestRefused, error_json
-from lab.chaos.storage.rounds import Outcome
 from lab.containers.remote import run_on_fabric
 from lab.containers.remote_messages import (
     PartialResult,
@@ -17,11 +16,12 @@ from lab.containers.remote_messages import (
 from lab.errors import LabError
 from lab.home import Home
 from lab.net.fabric.loopback import Loopback
-from lab.scenarios.execution import Diverged, load_script, run_simulated
-from lab.scenarios.expectations import Verdict
-from lab.scenarios.judged.result import ChaosResult, compute_stats
-from lab.scenarios.live.triggers import TriggerMissed
 from lab.topology.topology import parse_topology
+from lab.verify.chaos.storage.rounds import Outcome
+from lab.verify.scenarios.execution import Diverged, load_script, run_simulated
+from lab.verify.scenarios.expectations import Verdict
+from lab.verify.scenarios.judged.result import ChaosResult, compute_stats
+from lab.verify.scenarios.live.triggers import TriggerMissed
 
 SCENARIOS = Path(__file__).parents[2] / "scenarios"
 

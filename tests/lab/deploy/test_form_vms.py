@@ -1,9 +1,9 @@
 """Creating a topology's VMs, on a simulated cluster."""
 
 from lab.deploy.form_vms import create_vms
-from lab.simulation.topology.api import run_client
-from lab.simulation.topology.cluster import TopologyCluster
 from lab.topology.topology import parse_topology
+from lab.verify.simulation.topology.api import run_client
+from lab.verify.simulation.topology.cluster import TopologyCluster
 
 NODES = """\
 name: office

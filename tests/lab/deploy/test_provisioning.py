@@ -4,10 +4,10 @@ from dataclasses import replace
 
 import pytest
 
-from lab.simulation.topology.api import run_client
-from lab.simulation.topology.cluster import TopologyCluster
-from lab.simulation.topology.model import left_out
 from lab.topology.topology import Topology, parse_topology
+from lab.verify.simulation.topology.api import run_client
+from lab.verify.simulation.topology.cluster import TopologyCluster
+from lab.verify.simulation.topology.model import left_out
 from tests.support.provisioning import Interrupted, InterruptingClient, lasting, provisioned
 
 EVERYTHING = r"""

@@ -2,9 +2,9 @@
 
 import pytest
 
-from lab.checker.disruptions import Disruption
 from lab.errors import TopologyError
 from lab.experiment.response_plot import create_timeline, response_sections
+from lab.verify.checker.disruptions import Disruption
 from tests.support.lab.experiment_design import load
 
 ROUNDS = [{"seconds": seconds, "stood_s": 0.0} for seconds in (1.0, 0.25, 0.125)]

@@ -1,9 +1,9 @@
 from dataclasses import replace
 
-from lab.checker.disruptions import Disruption
-from lab.checker.record import Access, Guest, Record, Span
 from lab.experiment.case import Case
 from lab.experiment.watching import sum_up
+from lab.verify.checker.disruptions import Disruption
+from lab.verify.checker.record import Access, Guest, Record, Span
 
 CASE = Case("case", 1 << 20, "ledger:entry=4096")
 PERIOD = (10.0, 20.0)

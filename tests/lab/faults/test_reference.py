@@ -9,9 +9,9 @@ from lab.commands.program import program
 from lab.faults.catalog import CATALOG
 from lab.faults.live import LIVE_FAULTS, TargetKind
 from lab.faults.roles import ROLES
-from lab.scenarios import aliases
-from lab.simulation.faults.catalog import FAULTS
-from lab.simulation.faults.storage import STORAGE_FAULTS
+from lab.verify.scenarios import aliases
+from lab.verify.simulation.faults.catalog import FAULTS
+from lab.verify.simulation.faults.storage import STORAGE_FAULTS
 
 DOCS = Path(__file__).parents[3] / "docs"
 PAGES = [

@@ -4,10 +4,10 @@ from pathlib import Path
 import pytest
 
 from lab.incidents import library
-from lab.scenarios.conditions import EventLogged
-from lab.scenarios.execution import load_script, run_simulated
-from lab.scenarios.live.lab import check_live_support, topology_for
-from lab.scenarios.simulated.preparation import prepare
+from lab.verify.scenarios.conditions import EventLogged
+from lab.verify.scenarios.execution import load_script, run_simulated
+from lab.verify.scenarios.live.lab import check_live_support, topology_for
+from lab.verify.scenarios.simulated.preparation import prepare
 
 PAGE = Path(__file__).parents[3] / "docs/reference/incidents.md"
 each_incident = pytest.mark.parametrize("name", library.names())

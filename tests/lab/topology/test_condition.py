@@ -4,9 +4,9 @@ import pytest
 
 from cli.errors import RequestRefused
 from lab.errors import TopologyError
-from lab.simulation.topology.api import run_client
-from lab.simulation.topology.cluster import TopologyCluster
 from lab.topology.topology import dump_topology, parse_topology
+from lab.verify.simulation.topology.api import run_client
+from lab.verify.simulation.topology.cluster import TopologyCluster
 
 LAB = """
 name: lab

@@ -3,9 +3,9 @@
 import pytest
 
 from lab.errors import TopologyError
-from lab.scenarios.execution import run_simulated
-from lab.scenarios.expectations import Verdict
 from lab.topology.topology import parse_topology
+from lab.verify.scenarios.execution import run_simulated
+from lab.verify.scenarios.expectations import Verdict
 from lab.whatif.answers import answer_cases
 from lab.whatif.cases import cases_of
 

@@ -8,14 +8,14 @@ import pytest
 from typer.testing import CliRunner
 
 from cli.errors import EXIT_FAILED, EXIT_OK, UsageError
-from lab.checker.evidence import Evidence
 from lab.commands.program import program
-from lab.scenarios.execution import run_simulated
-from lab.scenarios.expectations import Verdict
-from lab.scenarios.script import parse
-from lab.scenarios.simulated.runner import SimScenarioRunner
-from lab.scenarios.simulated.settling import run_until_settled
 from lab.topology.topology import load_topology, parse_topology
+from lab.verify.checker.evidence import Evidence
+from lab.verify.scenarios.execution import run_simulated
+from lab.verify.scenarios.expectations import Verdict
+from lab.verify.scenarios.script import parse
+from lab.verify.scenarios.simulated.runner import SimScenarioRunner
+from lab.verify.scenarios.simulated.settling import run_until_settled
 from lab.whatif import report, summary
 from lab.whatif.answers import Answer, answer_cases
 from lab.whatif.cases import cases_of

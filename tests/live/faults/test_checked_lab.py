@@ -6,11 +6,11 @@ import pytest
 
 from cli.io.client import Client
 from hvlab import Lab, Refused
-from lab.checker.finding import Verdict
-from lab.checker.invariants import check_record
-from lab.checker.record import Record
 from lab.commands.labs import reach_lab
-from lab.recording.live import LiveRecorder
+from lab.verify.checker.finding import Verdict
+from lab.verify.checker.invariants import check_record
+from lab.verify.checker.record import Record
+from lab.verify.recording.live import LiveRecorder
 from tests.live.faults.checked_labs import LEDGER, TOPOLOGY, works
 
 

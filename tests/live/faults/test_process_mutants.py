@@ -10,7 +10,7 @@ import traceback
 import pytest
 
 from hvlab import Lab, LabError
-from lab.checker.invariants import INVARIANTS
+from lab.verify.checker.invariants import INVARIANTS
 from tests.live.faults.checked_labs import LEDGER, TOPOLOGY, works
 from tests.support import process_mutants as mutants
 from tests.support.lab.checker_invariants import NEVER

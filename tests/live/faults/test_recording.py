@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
-from lab.checker.finding import Verdict
-from lab.checker.invariants import check_record
-from lab.checker.record import Attempt, Guest, Record, read_record
 from lab.faults import process_ops
 from lab.polling import until
+from lab.verify.checker.finding import Verdict
+from lab.verify.checker.invariants import check_record
+from lab.verify.checker.record import Attempt, Guest, Record, read_record
 from tests.live.cluster import FAILOVER_S, live_cluster
 
 pytestmark = pytest.mark.live

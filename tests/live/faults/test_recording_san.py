@@ -6,10 +6,10 @@ import os
 
 import pytest
 
-from lab.checker.record import End
 from lab.cluster import make_topology, running_cluster
 from lab.home import Home
-from lab.recording.live import LiveRecorder
+from lab.verify.checker.record import End
+from lab.verify.recording.live import LiveRecorder
 from san.io.write_log import write_log_files
 
 

@@ -12,9 +12,9 @@ from lab.home import Home
 from lab.net.clients.ssh import wait_for_ssh
 from lab.net.fabric.layout import Fabric
 from lab.net.netns.fabric import NetnsFabric
-from lab.scenarios.execution import run_live, run_simulated
-from lab.scenarios.judged.following import AT_END, Checkpoint
-from lab.scenarios.lab_state import LabState
+from lab.verify.scenarios.execution import run_live, run_simulated
+from lab.verify.scenarios.judged.following import AT_END, Checkpoint
+from lab.verify.scenarios.lab_state import LabState
 from tests.live.frozen import Frozen
 from tests.live.wires import needs_rights
 from tests.support.needs import needs_linux_guest

@@ -19,7 +19,7 @@ from lab.start import main
 
 SLOW_MODULES = (
     "cli.pwsh.io.command",
-    "lab.scenarios.judged.live_runs",
+    "lab.verify.scenarios.judged.live_runs",
     "lab.demo.runner",
     "lab.deploy.form_cluster",
     "lab.deploy.doctor",
@@ -27,10 +27,10 @@ SLOW_MODULES = (
     "lab.rehearsal.rehearsal",
     "lab.rehearsal.report",
     "lab.commands.resume",
-    "lab.scenarios.execution",
+    "lab.verify.scenarios.execution",
     "lab.whatif.answers",
     "lab.bench.runner",
-    "lab.selftest.seeds",
+    "lab.verify.selftest.seeds",
 )
 """What several commands import only when they run."""
 

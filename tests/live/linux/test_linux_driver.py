@@ -19,11 +19,11 @@ from agent.vm.io.control_block import WorkerState
 from agent.vm.qemu.device_state import DeviceState, decode_state, encode_state
 from agent.vm.qemu.io.probe import probe_support
 from cli.errors import EXIT_OK
-from lab.checker.finding import Verdict
-from lab.checker.invariants import check_record
-from lab.checker.record import read_record
 from lab.faults import process_ops
 from lab.process.procfs import is_running, send_signal
+from lab.verify.checker.finding import Verdict
+from lab.verify.checker.invariants import check_record
+from lab.verify.checker.record import read_record
 from linux_image.io.cache import require_image
 from protocol.names import DEVICE_STATE_BYTES
 from tests.live.cli import ROOT, Cli

@@ -5,9 +5,9 @@ import json
 
 import pytest
 
-from lab.chaos.storage.disks import readable_entries
-from lab.chaos.storage.evidence import check_chain
 from lab.polling import until
+from lab.verify.chaos.storage.disks import readable_entries
+from lab.verify.chaos.storage.evidence import check_chain
 from tests.live.cli import Cli
 from tests.support.pwsh import needs_pwsh
 

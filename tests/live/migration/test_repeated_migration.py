@@ -6,12 +6,12 @@ from pathlib import Path
 
 import pytest
 
-from lab.chaos.storage.disks import scan_entries
-from lab.chaos.storage.evidence import LedgerEntry
 from lab.cluster import Cluster, running_cluster
 from lab.home import Home
 from lab.polling import until
 from lab.topology.topology import parse_topology
+from lab.verify.chaos.storage.disks import scan_entries
+from lab.verify.chaos.storage.evidence import LedgerEntry
 
 pytestmark = [pytest.mark.live, pytest.mark.slow]
 

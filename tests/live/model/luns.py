@@ -13,7 +13,7 @@ from agent.guests.checksummed_blocks import ENTRY, BlockHeader, parse_block
 from agent.guests.ledger_log import WINDOW
 from agent.storage.csvfs.extents import BLOCK_BYTES
 from agent.storage.errors import NotMountable
-from lab.recording.images import (
+from lab.verify.recording.images import (
     DIFFERENCING,
     ImageFile,
     disk_pieces,

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Self
 
-from lab.recording.images import ImageFile, files_on
+from lab.verify.recording.images import ImageFile, files_on
 from tests.live.model.checkpoints import through_layers
 from tests.live.model.file_names import ByPath, file_key, repeated
 from tests.live.model.invariants import Files

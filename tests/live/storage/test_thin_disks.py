@@ -5,13 +5,13 @@ import resource
 import pytest
 
 from cli.render import tables
-from lab.chaos.storage.disks import readable_entries
-from lab.chaos.storage.evidence import check_chain
 from lab.cluster import running_cluster
 from lab.faults import process_ops
 from lab.home import Home
 from lab.polling import until
 from lab.topology.topology import parse_topology
+from lab.verify.chaos.storage.disks import readable_entries
+from lab.verify.chaos.storage.evidence import check_chain
 
 pytestmark = pytest.mark.live
 

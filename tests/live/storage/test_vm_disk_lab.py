@@ -5,18 +5,18 @@ from pathlib import Path
 
 import pytest
 
-from lab.chaos.storage.disks import scan_entries
-from lab.checker.identity import identify, with_vms_of_requests
-from lab.checker.record import Access, Record
-from lab.checker.writes import check_writes
 from lab.cluster import Cluster, running_cluster
 from lab.faults import process_ops, san_admin
 from lab.home import Home
 from lab.polling import until
-from lab.scenarios.judged.live_runs import recording
-from lab.scenarios.judged.runner import OnlineChecker
 from lab.topology.topology import parse_topology
-from tests.lab.checker.lines import violations
+from lab.verify.chaos.storage.disks import scan_entries
+from lab.verify.checker.identity import identify, with_vms_of_requests
+from lab.verify.checker.record import Access, Record
+from lab.verify.checker.writes import check_writes
+from lab.verify.scenarios.judged.live_runs import recording
+from lab.verify.scenarios.judged.runner import OnlineChecker
+from tests.lab.verify.checker.lines import violations
 
 pytestmark = pytest.mark.live
 

@@ -4,8 +4,8 @@ from pathlib import Path
 import pytest
 
 from coordinator.properties import PROPERTIES
-from lab.scenarios.script import parse
 from lab.topology.topology import PersonalityName, parse_topology
+from lab.verify.scenarios.script import parse
 from protocol.windows.personalities import Feature, Personality
 
 LAB = "name: x\nnetworks: {a: {subnet: 10.0.1.0/24}}\nnodes: {n1: {}}\n"

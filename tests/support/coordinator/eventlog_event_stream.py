@@ -5,7 +5,7 @@ from typing import Any
 
 from coordinator.store.interface import Put, Txn
 from coordinator.store.rows import COUNTER, event_key
-from lab.simulation.store import MemoryStore
+from lab.verify.simulation.store import MemoryStore
 from tests.coordinator.store.instant_store import InstantStore
 
 

@@ -1,3 +1,3 @@
-"""Shared set-up for tests of `lab/checker/invariants.py`."""
+"""Shared set-up for tests of `lab/verify/checker/invariants.py`."""
 
 NEVER = {"I14", "I15", "L7", "L8"}

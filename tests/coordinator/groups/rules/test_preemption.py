@@ -11,11 +11,11 @@ from coordinator.store.rule_rows import AffinityRule, GroupSet, RuleType
 from coordinator.vms.create_request import CreateVm
 from coordinator.vms.group_operations import MoveGroup, SetGroup
 from coordinator.vms.lifecycle import StartVm, StopVm
-from lab.selftest.seeds.storage_seeds import ledger_vm
-from lab.simulation import saved
-from lab.simulation.cluster import MEMORY_BYTES, SimCluster, SimConfig
-from lab.simulation.invariants.votes import Violation
-from lab.simulation.storage.volume_operators import make_volumes
+from lab.verify.selftest.seeds.storage_seeds import ledger_vm
+from lab.verify.simulation import saved
+from lab.verify.simulation.cluster import MEMORY_BYTES, SimCluster, SimConfig
+from lab.verify.simulation.invariants.votes import Violation
+from lab.verify.simulation.storage.volume_operators import make_volumes
 from protocol.names import Verify
 from protocol.windows.personalities import Personality
 from tests import mutants

@@ -6,7 +6,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from lab.scenarios.results import EXIT_CODES
+from lab.verify.scenarios.results import EXIT_CODES
 from tests.lab.rehearsal.mutation.corpus import SCRIPTS, TEXTS
 
 CONFIRMED_FINDING = re.compile(r"\[(\d+)/(\d+)\] \S+: (outage|data-loss|false-success|hang)\b")

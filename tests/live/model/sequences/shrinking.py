@@ -3,7 +3,7 @@
 import itertools
 from pathlib import Path
 
-from lab.chaos.shrinking import minimize
+from lab.verify.chaos.shrinking import minimize
 from tests.live.model.sequences.walk import Finding, Setup, walking
 
 

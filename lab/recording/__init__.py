@@ -1,4 +1,0 @@
-"""Recorders that write the run record of a lab for `lab.checker`.
-
-Start with `live.py` for real processes or `simulated.py` for the simulation.
-"""

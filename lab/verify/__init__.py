@@ -1,0 +1,6 @@
+"""Checks a cluster: runs faults against it, and judges what happened.
+
+`recording/` writes the record of a run, and `checker/` checks its invariants. `scenarios/` plays
+scripts of faults, and `chaos/` draws them at random. Both run on a live lab or in `simulation/`.
+`selftest/` tests hvlab itself.
+"""

@@ -1,0 +1,282 @@
+"""L20: a VM that should run is not down at the end of the record.
+
+Each such VM is either a violation, or "not checked" with the reason.
+"""
+
+import itertools
+import math
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from lab.verify.checker.causes import AFTERMATH_S
+from lab.verify.checker.copies import copies_that_ran, first_step_s
+from lab.verify.checker.disruptions import Disruption, find_disruptions, missed_arrivals
+from lab.verify.checker.evidence import Evidence, evidence_on
+from lab.verify.checker.finding import NotCheckable, counterexample
+from lab.verify.checker.histories import CHECKPOINT_JOB_ENDS
+from lab.verify.checker.outages import LEADER_CHANGE_S, VM_START_S, failover_bound_s, find_outages
+from lab.verify.checker.outside import find_faults, impact_of, latest_faults, overload_during
+from lab.verify.checker.record import (
+    Attempt,
+    Event,
+    Guest,
+    Leader,
+    Line,
+    Outside,
+    Record,
+    Settings,
+    Status,
+    View,
+)
+from lab.verify.checker.requests import VmRequests, accepted_requests, value_of
+from lab.verify.checker.waits import last_wait
+from lab.verify.checker.wishes import State, Wish, find_wishes
+from protocol.event_ids import EventId
+
+BOUND_FACTOR = 1.5
+"""A VM is well past its bound after so many times that bound."""
+
+OVERLOAD_SHARE = 0.25
+RELEASE_S = 5.0
+RESTORING_REQUESTS = ("startCluster", "startNode", "resumeNode", "joinNode", "clearQuarantine")
+PENDING_EVENTS = (EventId.GROUP_COMING_ONLINE, EventId.GROUP_GOING_OFFLINE, EventId.GROUP_MOVING)
+PENDING_TIMEOUT_S = 180.0
+"""A VM that is starting or stopping may fill, read or write its memory for so long."""
+
+
+def check_vms_come_back(record: Record) -> Iterator[Evidence]:
+    if not record.lines_of(Outside):
+        raise NotCheckable("the record has no faults and requests")
+    stops = {
+        each.vm: each
+        for each in find_disruptions(record, with_boots=False)
+        if not each.has_ended and each.kind in ("pause", "restart")
+        if each.kind == "restart" or each.length_s > VM_START_S
+    }
+    answers = [line.vms for line in record.lines_of(Status) if line.has_quorum is not None]
+    states = answers[-1] if answers else {}
+    for vm in sorted({*states, *record.copies}):
+        settings = record.lines_about(vm, Settings)
+        copies = copies_that_ran(record, vm)
+        stop = stops.get(vm)
+        if stop is not None and stop.at_s > record.lab.at:
+            yield from _judge_unless_stopped(record, stop, copies[-1], exists=vm in states)
+        elif stop is None and copies:
+            yield evidence_on(vm, 1, "VMs")
+        elif vm in states and (wish := _ignored_start(record, vm)):
+            yield _given_up(vm, f"has not started since {wish.origin}", wish.line, settings[-1])
+        elif settings and settings[-1].is_wanted and (stop or states.get(vm, "Online") != "Online"):
+            yield _not_checked(vm, "it was not seen running in this record")
+
+
+def _not_checked(vm: str, reason: str, *, is_expected: bool = False) -> Evidence:
+    subject = f"{vm}, which is down at the end"
+    return evidence_on(subject, 0, "VMs", missing=reason, is_expected=is_expected)
+
+
+def _given_up(vm: str, history: str, cause: Line, settings: Settings) -> Evidence:
+    """No bound applies, because the cluster no longer tries."""
+    text = f"{vm} {history}, and the cluster leaves it so although nobody has asked for that"
+    return evidence_on(vm, 1, "VMs", [replace(counterexample(text, cause, settings), vm=vm)])
+
+
+def _ignored_start(record: Record, vm: str) -> Wish | None:
+    """Return the last wish for a VM that was never seen to run, if the cluster has dropped it."""
+    wishes = find_wishes(record, vm)
+    if not wishes or wishes[-1].state is not State.RUNNING or not wishes[-1].is_certain:
+        return None
+    settings = record.lines_about(vm, Settings)
+    if _has_cluster_started(record, wishes[-1].asked_s) and not _starts_itself(
+        record, vm, settings
+    ):
+        return None
+    # Without a process, a guest's own exit cannot be seen.
+    events = record.lines_about(vm, Event)
+    has_started = any(
+        event.id == EventId.GROUP_COMING_ONLINE and event.at >= wishes[-1].asked_s
+        for event in events
+    )
+    return wishes[-1] if not has_started and _is_given_up(record, vm, wishes[-1].since_s) else None
+
+
+def _is_given_up(record: Record, vm: str, since_s: float) -> bool:
+    """Return whether a leader has said, well after that time, that the VM is to stay as it is."""
+    settings = record.lines_about(vm, Settings)
+    statuses = record.lines_of(Status)
+    is_current = bool(statuses and statuses[-1].has_quorum)
+    is_settled = record.lines[-1].at > since_s + 2 * record.lab.late_s
+    is_unwanted = bool(settings) and not settings[-1].is_wanted
+    return is_current and is_settled and is_unwanted and not _has_own_reason(record, vm, since_s)
+
+
+def _has_own_reason(record: Record, vm: str, since_s: float) -> bool:
+    """Pre-emption and a failed job on its files are reasons that a record cannot refute."""
+    ids = (EventId.GROUP_PREEMPTED, EventId.CHECKPOINT_JOB_FAILED, EventId.DATABASE_CORRECTED)
+    return any(
+        event.id in ids and event.at > since_s - AFTERMATH_S
+        for event in record.lines_about(vm, Event)
+    )
+
+
+def _judge_unless_stopped(
+    record: Record, stop: Disruption, copy: list[Guest], exists: bool
+) -> Iterator[Evidence]:
+    """The cluster's wish to leave a VM off counts only if something outside accounts for it."""
+    vm = stop.vm
+    last = copy[-1]
+    settings = VmRequests.during(record, vm, [last.node], (stop.at_s, stop.until_s)).settings
+    is_wanted = exists and bool(settings) and settings[-1].is_wanted
+    may_be_off = last.ended_by == "guest" or not _starts_itself(record, vm, settings)
+    wishes = find_wishes(record, vm)
+    wish = wishes[-1] if wishes else None
+    # An earlier request was for an earlier guest.
+    from_s = first_step_s(copy) - (0.0 if is_wanted else AFTERMATH_S)
+    if wish and wish.state is not State.RUNNING and wish.asked_s > from_s:
+        stops_cluster = wish.operation == "stopCluster"
+        if not is_wanted or (stops_cluster and not _has_cluster_started(record, wish.asked_s)):
+            return
+        if not stops_cluster:
+            yield _not_checked(vm, f"{wish.origin} may keep it down", is_expected=True)
+            return
+    was_started_since = wish and wish.state is State.RUNNING and wish.asked_s > stop.at_s
+    if may_be_off and not is_wanted:
+        if was_started_since and (ignored := _ignored_start(record, vm)):
+            history = f"has not started since {ignored.origin}"
+            yield _given_up(vm, history, ignored.line, settings[-1])
+        return
+    since_s = max(stop.at_s, wish.since_s if wish else 0.0)
+    is_observed = not missed_arrivals(record, vm) and (wish is None or wish.is_certain)
+    if exists and is_observed and _is_given_up(record, vm, since_s):
+        yield _given_up(vm, f"has stopped on {last.node}", last, settings[-1])
+    else:
+        yield _judge(record, stop, last)
+
+
+def _starts_itself(record: Record, vm: str, settings: Sequence[Settings]) -> bool:
+    """A setting may have had its effect before it was polled, so the requests count too."""
+    for name in ("Priority", "PersistentState"):
+        values = [value_of(each, name) for each in accepted_requests(record) if each.vm == vm]
+        if [value for value in values if value is not None][-1:] == ["0"]:
+            return False
+    return all(line.starts_itself for line in settings)
+
+
+def _has_cluster_started(record: Record, since_s: float) -> bool:
+    return any(
+        request.operation == "startCluster" and request.began_s > since_s
+        for request in accepted_requests(record)
+    )
+
+
+def _judge(record: Record, stop: Disruption, last: Guest) -> Evidence:
+    vm = stop.vm
+    end_s = stop.until_s
+    wait = last_wait(record, vm, stop.at_s - record.lab.late_s, end_s)
+    if wait is not None and wait.until_s > end_s:
+        return _not_checked(
+            vm, f"the cluster says that {wait.reason}", is_expected=wait.follows_settings
+        )
+    if obstacle := next(_obstacles(record, stop), ""):
+        return _not_checked(vm, obstacle, is_expected=True)
+    if job_end := _unreleased_since(record, stop, last):
+        text = f"{vm} is still paused {last.at - job_end.at:.1f} s after its checkpoint job ended"
+        return evidence_on(vm, 1, "VMs", [counterexample(text, last, job_end, at_s=job_end.at)])
+    if doubt := next(_doubts(record, stop, last), ""):
+        return _not_checked(vm, doubt)
+    since_s = max([stop.at_s, *_changes_s(record, vm), wait.until_s if wait else -math.inf])
+    view = record.lines_of(View)[-1]
+    during = (stop.at_s, end_s)
+    bound_s = failover_bound_s(record, len(view.votes), view.witness_votes > 0, during) + VM_START_S
+    if record.lines_about(vm, Settings)[-1].volumes:
+        bound_s += LEADER_CHANGE_S
+    events = [
+        each for each in record.lines_about(vm, Event) if each.at > stop.at_s - record.lab.late_s
+    ]
+    if events and events[-1].id in PENDING_EVENTS:
+        bound_s += PENDING_TIMEOUT_S
+    if end_s - since_s <= bound_s:
+        return _not_checked(vm, "the record ends before it is due", is_expected=True)
+    verb = "restarted" if stop.kind == "restart" else "resumed"
+    text = (
+        f"has not {verb} {stop.length_s:.1f} s after it stopped on {last.node}, "
+        f"with a bound of {bound_s:.1f} s"
+    )
+    if overload := overload_during(record, (since_s, end_s), OVERLOAD_SHARE):
+        return _not_checked(vm, f"it {text}, but {overload}")
+    if end_s - since_s <= BOUND_FACTOR * bound_s:
+        return _not_checked(vm, f"it {text}, but may only be late")
+    example = counterexample(f"{vm} {text}", last, record.lines[-1], at_s=stop.at_s)
+    return evidence_on(vm, 1, "VMs", [example])
+
+
+def _unreleased_since(record: Record, stop: Disruption, last: Guest) -> Event | None:
+    """A node releases a guest before it reports the end of the job, so load cannot delay that."""
+    events = record.lines_about(stop.vm, Event)
+    if stop.cause != "save" or last.does != "stands" or last.frozen or not events:
+        return None
+    has_ended = (
+        events[-1].id in CHECKPOINT_JOB_ENDS and stop.at_s < events[-1].at < last.at - RELEASE_S
+    )
+    # The next job, or a save, may have paused it again before it could make a step.
+    is_last = all(request.began_s < stop.at_s for request in accepted_requests(record))
+    has_had_faults = any(
+        fault.ended_s is None or fault.ended_s > stop.at_s - AFTERMATH_S
+        for fault in latest_faults(record)
+    )
+    return events[-1] if has_ended and is_last and not has_had_faults else None
+
+
+def _doubts(record: Record, stop: Disruption, last: Guest) -> Iterator[str]:
+    """Yield what leaves open whether the VM is rightly down at the end."""
+    if any(event.at > stop.at_s for event in missed_arrivals(record, stop.vm)):
+        yield "the cluster says that it has started, but no process was seen"
+    if stop.cause == "lease-expired" and record.lines_of(Outside)[0].has_slow_links:
+        yield "slow links may keep the nodes from their leases"
+    is_node_lost = any(
+        outage.name == last.node and outage.until_s == math.inf for outage in find_outages(record)
+    ) or any(
+        fault.ended_s is None and fault.silences and last.node in fault.victims
+        for fault in latest_faults(record)
+    )
+    if last.does != "gone" and not is_node_lost and stop.cause in ("save", "storage", "frozen"):
+        yield f"its guest is paused ({stop.cause})"
+
+
+def _obstacles(record: Record, stop: Disruption) -> Iterator[str]:
+    """Yield the settings, faults and operations that rightly keep the VM down at the end."""
+    settings = record.lines_about(stop.vm, Settings)
+    view = record.view_at(math.inf)
+    if not settings or not settings[-1].starts_itself or view is None:
+        yield "the cluster need not start it"
+        return
+    lost = set[str]()
+    for fault in latest_faults(record):
+        if fault.ended_s is None and fault.silences and view.votes.keys() >= {*fault.victims}:
+            lost.update(fault.victims)
+        elif fault.ended_s is None and (impact_of(fault).is_loss or impact_of(fault).fails):
+            yield f"the fault {fault.text} is still active"
+    for outage in find_outages(record):
+        if outage.until_s == math.inf and outage.name in view.votes:
+            lost.add(outage.name)
+        elif outage.until_s == math.inf and outage.name:
+            yield f"{outage.name} is down"
+    left = sum(view.votes.get(node, 0) for node in view.members if node not in lost)
+    total = sum(view.votes.values()) + view.witness_votes
+    if lost.issuperset(view.members) or 2 * (left + view.witness_votes) <= total:
+        yield "the remaining nodes have no quorum"
+    attempts = {line.attempt: line for line in record.lines_of(Attempt) if line.vm == stop.vm}
+    if any(line.ended_s is None for line in attempts.values()):
+        yield "its migration has not ended"
+
+
+def _changes_s(record: Record, vm: str) -> Iterator[float]:
+    """Yield the moments from which the cluster may need its whole bound again."""
+    for fault in itertools.chain(*find_faults(record)):
+        yield fault.began_s
+        if fault.ended_s < math.inf:
+            yield fault.ended_s + (AFTERMATH_S if fault.impact.is_loss else 0.0)
+    yield from (line.at + LEADER_CHANGE_S for line in record.lines_of(Leader)[1:])
+    yield from (line.ended_s or 0.0 for line in record.lines_of(Attempt) if line.vm == vm)
+    for request in accepted_requests(record):
+        if request.vm == vm or request.operation in RESTORING_REQUESTS:
+            yield request.began_s

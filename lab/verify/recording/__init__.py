@@ -1,0 +1,4 @@
+"""Recorders that write the run record of a lab for `lab.verify.checker`.
+
+Start with `live.py` for real processes or `simulated.py` for the simulation.
+"""
