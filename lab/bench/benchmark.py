@@ -5,8 +5,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from lab.experiment.labs import OWN_LAB, LabChoice
-from lab.experiment.stats import Note
+from lab.bench.experiment.labs import OWN_LAB, LabChoice
+from lab.bench.experiment.stats import Note
 from lab.report.page import Section, Table
 from lab.verify.checker.evidence import Evidence, overall_verdict
 from lab.verify.checker.finding import Verdict

@@ -9,13 +9,13 @@ from lab.bench.benchmark import (
     Options,
     PartResult,
 )
+from lab.bench.experiment import findings, report, results, runner
+from lab.bench.experiment.conditions import Unsupported
+from lab.bench.experiment.design import BUILTIN, Experiment, load_experiment
+from lab.bench.experiment.runs import Run
+from lab.bench.experiment.theory import TOLERANCE
 from lab.bench.guide_claims import CLAIMS, Claim, Finding, judge, judge_theory
 from lab.errors import TopologyError
-from lab.experiment import findings, report, results, runner
-from lab.experiment.conditions import Unsupported
-from lab.experiment.design import BUILTIN, Experiment, load_experiment
-from lab.experiment.runs import Run
-from lab.experiment.theory import TOLERANCE
 from lab.report.page import TONES, Section, Table
 
 THEORY = f"Where the link is the limit, the copy is within {TOLERANCE * 100:g} % of theory"

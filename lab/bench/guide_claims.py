@@ -5,10 +5,10 @@ from dataclasses import dataclass
 from statistics import median
 
 from lab.bench.benchmark import goal_evidence, not_measured, outcome
-from lab.experiment.disturbance import do_differ, measured_ratio, were_disturbed
-from lab.experiment.runs import RESULTS, Run, of_case, values
-from lab.experiment.stats import REPEATS_MIN
-from lab.experiment.theory import PROCESSOR, TOLERANCE
+from lab.bench.experiment.disturbance import do_differ, measured_ratio, were_disturbed
+from lab.bench.experiment.runs import RESULTS, Run, of_case, values
+from lab.bench.experiment.stats import REPEATS_MIN
+from lab.bench.experiment.theory import PROCESSOR, TOLERANCE
 from lab.verify.checker.evidence import Evidence
 from protocol.units import plural
 

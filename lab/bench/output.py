@@ -12,11 +12,11 @@ from typing import Any
 
 from cli.errors import UsageError
 from lab.bench.benchmark import PartResult
+from lab.bench.experiment.identity import installed_versions
+from lab.bench.experiment.machine_features import machine_features
 from lab.bench.migration import comparisons
 from lab.bench.page import as_html
 from lab.errors import LabError
-from lab.experiment.identity import installed_versions
-from lab.experiment.machine_features import machine_features
 from lab.report.page import Machine
 
 

@@ -3,9 +3,9 @@
 from collections.abc import Awaitable, Callable, Sequence
 from typing import TypeVar
 
+from lab.bench.experiment.probe import resident
+from lab.bench.experiment.stats import Note, Spread, interleaved, ratios
 from lab.bench.migration.goals import Goal, GoalResult
-from lab.experiment.probe import resident
-from lab.experiment.stats import Note, Spread, interleaved, ratios
 from lab.home import LabRecord
 
 T = TypeVar("T")

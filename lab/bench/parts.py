@@ -26,6 +26,9 @@ from lab.bench.cluster import (
 )
 from lab.bench.console import browser
 from lab.bench.console import measure as console
+from lab.bench.experiment.conditions import Unsupported
+from lab.bench.experiment.host_load import missing_processors
+from lab.bench.experiment.stats import Note
 from lab.bench.linux import measure as linux
 from lab.bench.migration import (
     codecs,
@@ -41,9 +44,6 @@ from lab.bench.migration import (
 )
 from lab.bench.storage import disk_links, guest_io, initiators, redirected, vhds
 from lab.bench.tgtd import find_executable
-from lab.experiment.conditions import Unsupported
-from lab.experiment.host_load import missing_processors
-from lab.experiment.stats import Note
 from lab.process.namespaces import missing_capabilities
 from lab.report.page import Table
 

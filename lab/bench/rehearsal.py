@@ -16,9 +16,9 @@ from lab.bench.benchmark import (
     goal_evidence,
     verdict_text,
 )
+from lab.bench.experiment.stats import ratios, spread_text
 from lab.bench.shell import HVLAB
 from lab.errors import LabError
-from lab.experiment.stats import ratios, spread_text
 from lab.home import Home
 from lab.report.page import Table
 from lab.verify.checker.evidence import Evidence

@@ -2,12 +2,12 @@
 
 from collections.abc import Callable
 
+from lab.bench.experiment.findings import departures, describe_difference
+from lab.bench.experiment.runs import RESULTS, Result, Run
+from lab.bench.experiment.stats import Spread
+from lab.bench.experiment.testbed import Measurement
 from lab.bench.labels import label
 from lab.bench.migration.comparison_runner import CaseResult, ComparisonResult
-from lab.experiment.findings import departures, describe_difference
-from lab.experiment.runs import RESULTS, Result, Run
-from lab.experiment.stats import Spread
-from lab.experiment.testbed import Measurement
 from lab.report import plots
 from lab.report.page import Section, Table
 

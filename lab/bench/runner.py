@@ -23,6 +23,9 @@ from lab.bench.benchmark import (
     PartResult,
     not_measured,
 )
+from lab.bench.experiment.labs import OWN_LAB, LabChoice
+from lab.bench.experiment.machine_load import free_processors, is_busy
+from lab.bench.experiment.progress import estimate_run_s, rough_time, time_left_s
 from lab.bench.labels import label
 from lab.bench.migration import comparison_runner, comparisons, marking
 from lab.bench.migration.page_path import CHUNK_BYTES
@@ -31,9 +34,6 @@ from lab.bench.output import Output, unused_files
 from lab.bench.parts import BENCHMARKS, run_part
 from lab.bench.report import comparison_section, comparison_table, conclusion
 from lab.errors import LabError
-from lab.experiment.labs import OWN_LAB, LabChoice
-from lab.experiment.machine_load import free_processors, is_busy
-from lab.experiment.progress import estimate_run_s, rough_time, time_left_s
 from lab.process.interrupts import interrupt_on_termination, uninterrupted
 from lab.report.page import Table, as_rich
 from protocol.errors import ClusterError

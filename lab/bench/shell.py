@@ -23,8 +23,8 @@ from lab.bench.benchmark import (
     verdict_text,
 )
 from lab.bench.cluster import scale
+from lab.bench.experiment.stats import Note, Spread, format_number, interleaved
 from lab.errors import LabError
-from lab.experiment.stats import Note, Spread, format_number, interleaved
 from lab.home import Home
 from lab.report.page import Table
 from lab.verify.checker.evidence import Evidence

@@ -40,9 +40,9 @@ def compare(
 
     The exit code is 1 for a regression, and 4 if the runs cannot show whether there is one.
     """
-    from lab.experiment import comparison  # deferred: slow to import
-    from lab.experiment.runs import RESULTS
-    from lab.experiment.saved import read_saved
+    from lab.bench.experiment import comparison  # deferred: slow to import
+    from lab.bench.experiment.runs import RESULTS
+    from lab.bench.experiment.saved import read_saved
 
     if not (percent := re.fullmatch(r"([0-9]{1,6}(?:\.[0-9]+)?) ?%", threshold)):
         raise UsageError(f"invalid threshold {threshold!r}: expected a percentage such as 10%")

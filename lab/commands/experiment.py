@@ -42,7 +42,7 @@ def experiment(
 ) -> None:
     """Measure a migration, drain or fault under every combination of factors, with a report."""
     lab = choose_lab(fabric, name, api, rootless=rootless)
-    from lab.experiment import design, findings, report, runner  # deferred: slow to import
+    from lab.bench.experiment import design, findings, report, runner  # deferred: slow to import
     from lab.report.page import as_rich
 
     if prints:

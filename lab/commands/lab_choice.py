@@ -12,7 +12,7 @@ from lab.deploy.fabrics import FABRICS
 from lab.errors import UnknownFabric
 
 if TYPE_CHECKING:
-    from lab.experiment.labs import LabChoice
+    from lab.bench.experiment.labs import LabChoice
 
 FabricOption = Annotated[
     str | None,
@@ -62,6 +62,6 @@ def choose_lab(
             record = reach_lab(name)
         api = find_api(name)
     console = console_at(api) if api and record is None else None
-    from lab.experiment.labs import OWN_LAB, LabChoice
+    from lab.bench.experiment.labs import OWN_LAB, LabChoice
 
     return LabChoice(fabric or OWN_LAB.fabric, api or "", record, console)

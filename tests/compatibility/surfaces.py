@@ -38,6 +38,9 @@ from cli.pwsh.options import NodeUnreachable
 from cli.results import OperationFailed
 from cli.waiting import GroupFailed, MovedElsewhere, Superseded, VmFailed
 from coordinator.migration.machine import State
+from lab.bench.experiment import design
+from lab.bench.experiment.conditions import Unsupported
+from lab.bench.experiment.testbed import NotAvailable
 from lab.bench.linux.clients import GuestLost
 from lab.commands.program import program
 from lab.commands.traces import BadTrace
@@ -53,9 +56,6 @@ from lab.errors import (
     UnknownFabric,
     UnknownNode,
 )
-from lab.experiment import design
-from lab.experiment.conditions import Unsupported
-from lab.experiment.testbed import NotAvailable
 from lab.faults.catalog import CATALOG
 from lab.topology.importing.collected import Cluster as CollectedCluster
 from lab.topology.topology import builtin_names, topology_schema

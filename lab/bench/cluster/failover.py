@@ -22,11 +22,7 @@ from lab.bench.benchmark import (
     PartResult,
     goal_evidence,
 )
-from lab.cluster import POLL_INTERVAL_S, Cluster, make_topology, running_cluster
-from lab.deploy.supervisor import kill_node, restart_node
-from lab.deploy.worker_probe import WorkerProbe, all_workers
-from lab.errors import LabError
-from lab.experiment.failover_bounds import (
+from lab.bench.experiment.failover_bounds import (
     MODES,
     Case,
     Victim,
@@ -35,7 +31,11 @@ from lab.experiment.failover_bounds import (
     running_bound_s,
     view_bound_s,
 )
-from lab.experiment.stats import spread_text
+from lab.bench.experiment.stats import spread_text
+from lab.cluster import POLL_INTERVAL_S, Cluster, make_topology, running_cluster
+from lab.deploy.supervisor import kill_node, restart_node
+from lab.deploy.worker_probe import WorkerProbe, all_workers
+from lab.errors import LabError
 from lab.home import Home
 from lab.polling import INTERVAL_S, until
 from lab.process.clock import STEADY_OFFSET_S

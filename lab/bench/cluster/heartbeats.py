@@ -24,11 +24,11 @@ from lab.bench.benchmark import (
     goal_evidence,
     verdict_text,
 )
+from lab.bench.experiment.conditions import Unsupported
+from lab.bench.experiment.stats import percentile
 from lab.cluster import Cluster, Data, make_topology, running_cluster
 from lab.deploy.launch import Programs
 from lab.errors import LabError
-from lab.experiment.conditions import Unsupported
-from lab.experiment.stats import percentile
 from lab.home import Home
 from lab.report.page import Table
 from lab.verify.checker.evidence import Evidence

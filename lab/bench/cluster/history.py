@@ -24,11 +24,11 @@ from lab.bench.benchmark import (
     PartResult,
     goal_evidence,
 )
+from lab.bench.experiment import testbed
+from lab.bench.experiment.stats import Note, Spread, format_number, ratios
+from lab.bench.experiment.testbed import blackout_s, total_s
 from lab.cluster import POLL_INTERVAL_S, Cluster, make_topology, running_cluster
 from lab.deploy.supervisor import restart_coordinator
-from lab.experiment import testbed
-from lab.experiment.stats import Note, Spread, format_number, ratios
-from lab.experiment.testbed import blackout_s, total_s
 from lab.home import Home
 from lab.polling import until
 from lab.process.spawn import terminate

@@ -23,9 +23,8 @@ from lab.bench.benchmark import (
 )
 from lab.bench.cluster import scale
 from lab.bench.console.browser import Tab, chromium, console_tab
-from lab.cluster import Cluster, running_cluster
-from lab.experiment.stats import Note, Spread, format_number, interleaved
-from lab.experiment.testbed import (
+from lab.bench.experiment.stats import Note, Spread, format_number, interleaved
+from lab.bench.experiment.testbed import (
     CREATE_TIMEOUT_S,
     NODES,
     VM,
@@ -33,6 +32,7 @@ from lab.experiment.testbed import (
     total_s,
     two_nodes,
 )
+from lab.cluster import Cluster, running_cluster
 from lab.home import Home
 from lab.report.page import Table
 from lab.verify.checker.evidence import Evidence

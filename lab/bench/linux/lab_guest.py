@@ -1,9 +1,15 @@
 """A Linux VM in a two-node lab, migrated by hvlab."""
 
+from lab.bench.experiment.testbed import (
+    MIGRATION_TIMEOUT_S,
+    NODES,
+    POLL_INTERVAL_S,
+    VM,
+    time_to_resume_s,
+)
 from lab.bench.linux.clients import Endpoint, GuestLost, wait_for_redis
 from lab.bench.linux.results import FORECASTS, Migrated, Variant
 from lab.cluster import Cluster
-from lab.experiment.testbed import MIGRATION_TIMEOUT_S, NODES, POLL_INTERVAL_S, VM, time_to_resume_s
 from protocol.guest_ports import SERVICES
 
 

@@ -15,6 +15,7 @@ from agent.memory.io.compare_tracker import COMPARE
 from agent.memory.io.dirty_tracker import KERNEL, MAP, probe_kernel
 from agent.vm.qemu.io.probe import TRACKER_VARIABLE, find_qemu, probe_linux
 from lab.bench.benchmark import Options, PartResult
+from lab.bench.experiment.testbed import HEADROOM_BYTES, NODES
 from lab.bench.linux.clients import (
     GapProbe,
     GuestLost,
@@ -39,7 +40,6 @@ from lab.bench.migration.goals import evidence_of
 from lab.bench.qemu.qmp import read_version
 from lab.cluster import make_topology, running_cluster
 from lab.deploy.launch import Programs
-from lab.experiment.testbed import HEADROOM_BYTES, NODES
 from lab.home import Home
 from linux_image.io.cache import require_image
 from linux_image.recipe import ImageError

@@ -16,12 +16,12 @@ from typing import Any
 
 from agent.vm.qemu.command_line import Descriptors, qemu_arguments
 from agent.vm.qemu.io.nic import adapter_arguments
+from lab.bench.experiment.testbed import MIGRATION_TIMEOUT_S
 from lab.bench.linux.clients import GuestLost, wait_for_redis
 from lab.bench.linux.results import Migrated
 from lab.bench.qemu.driver import OWN_NETWORK
 from lab.bench.qemu.guests import can_use_own_network
 from lab.bench.qemu.qmp import QemuConfig
-from lab.experiment.testbed import MIGRATION_TIMEOUT_S
 from lab.net.vmswitch import dhcp
 from lab.net.vmswitch.io.gateway import GUEST_SUBNET, Gateway
 from lab.polling import until

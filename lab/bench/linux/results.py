@@ -4,9 +4,9 @@ from collections.abc import Callable, Sequence
 from dataclasses import asdict, dataclass, field
 from typing import Any, Literal
 
+from lab.bench.experiment.stats import Spread
 from lab.bench.migration.goals import Goal, GoalResult
 from lab.bench.qemu.qmp import DEFAULTS, MULTIFD, QemuConfig
-from lab.experiment.stats import Spread
 from lab.report.page import Table
 
 IDLE, REDIS = LOADS = ("idle", "redis")

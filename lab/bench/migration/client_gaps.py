@@ -11,10 +11,10 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from lab.bench.experiment.stats import Spread, percentile
+from lab.bench.experiment.testbed import MIGRATION_TIMEOUT_S, NODES, blackout_s
 from lab.bench.migration.goals import Goal, GoalResult
 from lab.cluster import Cluster, make_topology, running_cluster
-from lab.experiment.stats import Spread, percentile
-from lab.experiment.testbed import MIGRATION_TIMEOUT_S, NODES, blackout_s
 from lab.home import Home
 from lab.net.clients.clients import Client, close, open_tcp_clients, run_load
 from lab.net.netns.fabric import NetnsFabric

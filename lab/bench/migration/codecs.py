@@ -19,6 +19,7 @@ from agent.memory.page_runs import Runs, all_pages
 from agent.migration.stream.io.codecs import create_encoders
 from agent.migration.stream.io.sender import PageSender
 from lab.bench.benchmark import Options, PartResult
+from lab.bench.experiment.stats import Spread, interleaved, ratios, spread_text
 from lab.bench.labels import label
 from lab.bench.migration.page_path import (
     ATTEMPT,
@@ -30,7 +31,6 @@ from lab.bench.migration.page_path import (
     receive_pages,
     receiving,
 )
-from lab.experiment.stats import Spread, interleaved, ratios, spread_text
 from lab.report.page import Table
 from protocol.migration_options import Compress, MigrationOptions
 from protocol.names import PAGE_BYTES, Fill

@@ -12,16 +12,16 @@ from typing import Any
 from agent.memory.io.guest_memory import VmMemory
 from agent.vm.io.fill import fill_memory
 from cli.errors import CliError
+from lab.bench.experiment.case import Case
+from lab.bench.experiment.design import Experiment
+from lab.bench.experiment.stats import Note, Spread, interleaved, ratios
+from lab.bench.experiment.testbed import Measurement, Testbed
 from lab.bench.iperf import iperf_bytes_per_s
 from lab.bench.migration import comparisons
 from lab.bench.qemu.driver import measure_migration
 from lab.bench.qemu.guests import Qemu
 from lab.bench.qemu.qmp import QemuConfig, QemuLoad
 from lab.errors import LabError
-from lab.experiment.case import Case
-from lab.experiment.design import Experiment
-from lab.experiment.stats import Note, Spread, interleaved, ratios
-from lab.experiment.testbed import Measurement, Testbed
 from protocol.names import Fill
 from protocol.workload import parse_workload
 

@@ -1,4 +1,4 @@
-"""Load the comparisons of `hvlab bench` from the files in `lab/experiment/builtin`.
+"""Load the comparisons of `hvlab bench` from the files in `lab/bench/experiment/builtin`.
 
 Names follow QEMU's guestperf where possible, and case names appear in JSON results.
 """
@@ -6,8 +6,8 @@ Names follow QEMU's guestperf where possible, and case names appear in JSON resu
 import functools
 from dataclasses import replace
 
-from lab.experiment.case import Case
-from lab.experiment.design import BUILTIN, Experiment, load_experiment
+from lab.bench.experiment.case import Case
+from lab.bench.experiment.design import BUILTIN, Experiment, load_experiment
 from protocol.names import PAGE_BYTES
 from protocol.workload import parse_workload
 

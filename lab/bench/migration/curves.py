@@ -13,11 +13,11 @@ from typing import Any
 import uvloop
 
 from lab.bench.benchmark import Options, PartResult
+from lab.bench.experiment.case import Case
+from lab.bench.experiment.host_load import busy_loops, pin
+from lab.bench.experiment.stats import Spread, format_number, interleaved, ratios
+from lab.bench.experiment.testbed import NODES, Testbed, two_nodes
 from lab.bench.migration.comparisons import RATE_LIMIT
-from lab.experiment.case import Case
-from lab.experiment.host_load import busy_loops, pin
-from lab.experiment.stats import Spread, format_number, interleaved, ratios
-from lab.experiment.testbed import NODES, Testbed, two_nodes
 from lab.home import LabRecord
 from lab.process.procfs import descendants
 from lab.report import plots

@@ -12,11 +12,11 @@ from typing import Any
 import uvloop
 
 from lab.bench.benchmark import Options, PartResult
+from lab.bench.experiment.stats import Spread, format_number, interleaved, ratios
+from lab.bench.experiment.testbed import migrate, total_s, with_link
 from lab.bench.migration.comparisons import GBIT_BYTES_PER_S, LIGHT, fitted
 from lab.cluster import Cluster, make_topology, running_cluster
 from lab.errors import LabError
-from lab.experiment.stats import Spread, format_number, interleaved, ratios
-from lab.experiment.testbed import migrate, total_s, with_link
 from lab.home import Home
 from lab.polling import INTERVAL_S, until
 from lab.report.page import Table

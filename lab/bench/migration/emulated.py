@@ -18,13 +18,13 @@ from lab.bench.benchmark import (
     goal_evidence,
     not_measured,
 )
+from lab.bench.experiment.case import Case
+from lab.bench.experiment.stats import Spread, format_number
+from lab.bench.experiment.testbed import Testbed, two_nodes, with_link
+from lab.bench.experiment.theory import PAYLOAD_SHARE, TOLERANCE, rounds_s
 from lab.bench.migration.comparisons import LIGHT, fitted
 from lab.cluster import ANY_PORT
 from lab.errors import LabError
-from lab.experiment.case import Case
-from lab.experiment.stats import Spread, format_number
-from lab.experiment.testbed import Testbed, two_nodes, with_link
-from lab.experiment.theory import PAYLOAD_SHARE, TOLERANCE, rounds_s
 from lab.net.fabric.layout import Fabric
 from lab.net.netns.fabric import NetnsFabric
 from lab.report.page import Table

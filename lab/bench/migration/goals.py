@@ -5,8 +5,8 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from lab.bench.benchmark import goal_evidence, not_measured, outcome
+from lab.bench.experiment.stats import Spread, format_number
 from lab.bench.labels import label
-from lab.experiment.stats import Spread, format_number
 from lab.verify.checker.evidence import Evidence
 
 

@@ -6,13 +6,13 @@ from pathlib import Path
 
 from agent.memory.io.guest_memory import available_bytes
 from lab.bench.cluster.ticking_agent import Ring
+from lab.bench.experiment.case import Case
+from lab.bench.experiment.stats import Note, Spread, interleaved, percentile, ratios
+from lab.bench.experiment.testbed import Measurement, Testbed, two_nodes
 from lab.bench.migration.comparisons import LIGHT, resized
 from lab.bench.migration.goals import MEMORY_OVERHEAD, Goal, GoalResult
 from lab.deploy.launch import Programs
 from lab.errors import LabError
-from lab.experiment.case import Case
-from lab.experiment.stats import Note, Spread, interleaved, percentile, ratios
-from lab.experiment.testbed import Measurement, Testbed, two_nodes
 from protocol.io.clock import boottime
 from protocol.units import exact_size
 

@@ -13,6 +13,8 @@ from typing import Any
 import uvloop
 
 from lab.bench.benchmark import Options, PartResult
+from lab.bench.experiment.stats import interleaved, ratios, spread_text
+from lab.bench.experiment.testbed import blackout_s, migrate, total_s, with_link
 from lab.bench.migration.comparisons import GBIT_BYTES_PER_S, LIGHT, fitted
 from lab.bench.storage.guest_io import (
     ENTRY_BYTES,
@@ -26,8 +28,6 @@ from lab.bench.storage.guest_io import (
 )
 from lab.cluster import POLL_INTERVAL_S, Cluster, running_cluster
 from lab.errors import LabError
-from lab.experiment.stats import interleaved, ratios, spread_text
-from lab.experiment.testbed import blackout_s, migrate, total_s, with_link
 from lab.home import Home
 from lab.report.page import Table
 from protocol.api.attempts import Attempt

@@ -20,16 +20,23 @@ from lab.bench.benchmark import (
     goal_evidence,
     not_measured,
 )
+from lab.bench.experiment.case import Case
+from lab.bench.experiment.stats import interleaved, spread_text
+from lab.bench.experiment.testbed import (
+    NODES,
+    Measurement,
+    NotAvailable,
+    Testbed,
+    two_nodes,
+    with_link,
+)
+from lab.bench.experiment.theory import PAYLOAD_SHARE
 from lab.bench.migration.comparison_runner import SEED, qemu_config
 from lab.bench.qemu.driver import NodePair, measure_migration
 from lab.bench.qemu.guests import Qemu
 from lab.bench.qemu.qmp import QemuLoad
 from lab.cluster import ANY_PORT
 from lab.errors import LabError
-from lab.experiment.case import Case
-from lab.experiment.stats import interleaved, spread_text
-from lab.experiment.testbed import NODES, Measurement, NotAvailable, Testbed, two_nodes, with_link
-from lab.experiment.theory import PAYLOAD_SHARE
 from lab.net.fabric.layout import Fabric
 from lab.net.netns.fabric import NetnsFabric
 from lab.report.page import Table

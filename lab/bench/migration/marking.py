@@ -11,10 +11,10 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Literal
 
+from lab.bench.experiment.stats import Spread, format_number
+from lab.bench.experiment.testbed import Measurement
 from lab.bench.migration.comparison_runner import CaseResult, ComparisonResult
 from lab.bench.report import comparison_section
-from lab.experiment.stats import Spread, format_number
-from lab.experiment.testbed import Measurement
 from lab.report import plots
 from lab.report.page import Section, Table
 from protocol.names import PAGE_BYTES

@@ -13,10 +13,10 @@ import uvloop
 
 from agent.memory.page_runs import all_pages
 from lab.bench.benchmark import Options, PartResult
+from lab.bench.experiment.case import Case
+from lab.bench.experiment.stats import Spread, spread_text
+from lab.bench.experiment.testbed import VM, Testbed, migrate, total_s, two_nodes
 from lab.bench.migration.page_path import PAGE_PATH, measure, memory_pair
-from lab.experiment.case import Case
-from lab.experiment.stats import Spread, spread_text
-from lab.experiment.testbed import VM, Testbed, migrate, total_s, two_nodes
 from lab.report.page import Table
 from protocol.api.attempts import Attempt
 from protocol.names import PAGE_BYTES

@@ -32,8 +32,8 @@ from agent.migration.stream.io.receiver import PageReceiver, RoundReceived
 from agent.migration.stream.io.sender import STRIPE_PAGES, PageSender
 from agent.vm.io.fill import fill_memory
 from lab.bench.benchmark import Options, PartResult
+from lab.bench.experiment.stats import Spread, interleaved, ratios, spread_text
 from lab.bench.migration.tracking import require_kernel_tracking
-from lab.experiment.stats import Spread, interleaved, ratios, spread_text
 from lab.process.interrupts import shielding_children
 from lab.report.page import Table
 from protocol.io.thread_pool import ThreadPool

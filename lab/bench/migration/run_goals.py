@@ -9,6 +9,7 @@ import uvloop
 
 from cli.errors import CliError
 from lab.bench.benchmark import Options, PartResult
+from lab.bench.experiment.stats import Spread
 from lab.bench.iperf import iperf_bytes_per_s
 from lab.bench.migration import client_gaps, comparison_runner, growth, page_path, tracking
 from lab.bench.migration.comparison_runner import ComparisonResult, run_comparison
@@ -17,7 +18,6 @@ from lab.bench.migration.goals import Goal, GoalResult, evidence_of
 from lab.bench.migration.verdicts import EVALUATORS, CaseIndex
 from lab.bench.report import comparison_section
 from lab.errors import LabError
-from lab.experiment.stats import Spread
 from lab.report.page import Section, Table
 from protocol.io.clock import boottime
 

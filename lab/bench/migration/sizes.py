@@ -13,13 +13,13 @@ import uvloop
 from hvlab._paths import ROOT
 from lab.bench import release
 from lab.bench.benchmark import Options, PartResult
+from lab.bench.experiment.stats import Note
+from lab.bench.experiment.testbed import blackout_s, migrate, total_s
 from lab.bench.migration.goals import Goal, GoalResult, evidence_of
 from lab.bench.migration.run_goals import GoalReport
 from lab.bench.pairs import Figures, agent_memory_mib, interleave_pair, ratio_rows
 from lab.cluster import Cluster, Data, make_topology, running_cluster
 from lab.errors import LabError
-from lab.experiment.stats import Note
-from lab.experiment.testbed import blackout_s, migrate, total_s
 from lab.home import Home, LabRecord
 from lab.polling import until
 from lab.process.procfs import descendants

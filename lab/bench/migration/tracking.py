@@ -12,8 +12,8 @@ from agent.memory.io.dirty_tracker import KernelTracker, probe_kernel
 from agent.memory.io.guest_memory import VmMemory
 from agent.memory.io.hot_page_tracker import with_hot_page_tracking
 from agent.memory.io.uffd_write_protect import track_writes
-from lab.experiment.conditions import Unsupported
-from lab.experiment.stats import interleaved, ratios
+from lab.bench.experiment.conditions import Unsupported
+from lab.bench.experiment.stats import interleaved, ratios
 from lab.process.interrupts import shielding_children
 from protocol.names import PAGE_BYTES, Workload
 

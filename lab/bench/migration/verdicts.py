@@ -6,10 +6,10 @@ from dataclasses import replace
 from operator import attrgetter
 from typing import Literal
 
+from lab.bench.experiment.stats import Spread, spread_text
+from lab.bench.experiment.testbed import Measurement
 from lab.bench.migration.comparison_runner import CaseResult, ComparisonResult
 from lab.bench.migration.goals import MEMORY_OVERHEAD, Goal, GoalResult
-from lab.experiment.stats import Spread, spread_text
-from lab.experiment.testbed import Measurement
 from protocol.names import PAGE_BYTES
 
 Figure = Callable[[Measurement], float | None]

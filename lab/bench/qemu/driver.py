@@ -18,11 +18,11 @@ from typing import Any
 
 from agent.memory.io.guest_memory import VmMemory
 from agent.memory.io.mapping import HUGE_BYTES
+from lab.bench.experiment.testbed import Measurement, NotAvailable
 from lab.bench.qemu.guests import CONGESTION, Qemu
 from lab.bench.qemu.qmp import HeartbeatLog, QemuConfig, QemuLoad, argv, check_guest, gap_s
 from lab.deploy.worker_probe import cpu_s
 from lab.errors import LabError
-from lab.experiment.testbed import Measurement, NotAvailable
 from lab.polling import Poll
 from lab.process.procfs import Process, cpu_times, stat
 from protocol.io.clock import boottime

@@ -14,13 +14,13 @@ import uvloop
 from hvlab._paths import ROOT
 from lab.bench import release
 from lab.bench.benchmark import Options, PartResult
+from lab.bench.experiment.testbed import blackout_s, migrate
 from lab.bench.migration.goals import Goal, GoalResult, evidence_of
 from lab.bench.migration.run_goals import GoalReport
 from lab.bench.pairs import Figures, agent_memory_mib, interleave_pair, ratio_rows
 from lab.bench.storage import guest_io
 from lab.cluster import Cluster, running_cluster
 from lab.errors import LabError
-from lab.experiment.testbed import blackout_s, migrate
 from lab.home import Home
 from lab.net.traffic import read_class_traffic
 from lab.polling import until

@@ -21,12 +21,12 @@ from lab.bench.benchmark import (
     PartResult,
     goal_evidence,
 )
+from lab.bench.experiment.failover_bounds import Case, Victim, view_bound_s
+from lab.bench.experiment.stats import spread_text
 from lab.cluster import Cluster, running_cluster
 from lab.deploy.supervisor import kill_node, restart_node
 from lab.deploy.worker_probe import WorkerProbe, workers
 from lab.errors import LabError
-from lab.experiment.failover_bounds import Case, Victim, view_bound_s
-from lab.experiment.stats import spread_text
 from lab.home import Home
 from lab.polling import until
 from lab.report.page import Table

@@ -25,9 +25,9 @@ from agent.storage.iscsi.io.device import IscsiLun
 from agent.storage.iscsi.io.targets import Account, IscsiLuns, Settings
 from agent.storage.vhd.io.chain import Chain
 from hvlab._paths import child_environment
+from lab.bench.experiment.stats import Note, spread_text
 from lab.bench.labels import label
 from lab.bench.tgtd import TARGET, tgtd
-from lab.experiment.stats import Note, spread_text
 from lab.process.interrupts import shielding_children
 from lab.report.page import Table
 

@@ -32,11 +32,11 @@ from agent.storage.iscsi.io.device import IscsiLun
 from agent.storage.iscsi.io.targets import Account, IscsiLuns, Settings
 from agent.storage.vhd.io.chain import Chain
 from hvlab._paths import child_environment
+from lab.bench.experiment.stats import Note
 from lab.bench.storage import initiators
 from lab.bench.storage.initiators import READS, RUN_S, WRITES, PairedResult, throughput
 from lab.bench.tgtd import TARGET
 from lab.deploy.tokens import ensure_cluster_secret
-from lab.experiment.stats import Note
 from lab.process.interrupts import shielding_children
 from protocol.auth.io.authenticator import NO_SECRET, Authenticator
 from protocol.auth.io.secret_file import read_secret

@@ -14,9 +14,9 @@ from pathlib import Path
 
 from agent.storage.csv.io.volumes import Volumes
 from agent.storage.vhd.io.chain import Chain
+from lab.bench.experiment.stats import Note
 from lab.bench.storage.initiators import MIB, Load, PairedResult, throughput
 from lab.bench.storage.redirected import EPOCH, VM, VOLUME, Client, run_on_volume
-from lab.experiment.stats import Note
 from protocol.names import VhdKind
 from protocol.vm_files import VhdPath
 

@@ -2,9 +2,9 @@ import json
 
 import pytest
 
+from lab.bench.experiment.saved import read_saved
 from lab.bench.guide import as_result, load_studies
 from lab.bench.guide_claims import CLAIMS, judge, judge_theory
-from lab.experiment.saved import read_saved
 from tests.support.lab.experiment_runs import around, runs_of
 
 (ENCRYPTION,) = (claim for claim in CLAIMS if claim.name == "encryption")

@@ -8,13 +8,13 @@ from typing import Any
 import pytest
 
 from lab.bench.benchmark import PartResult, goal_evidence, not_measured
+from lab.bench.experiment.saved import read_saved
+from lab.bench.experiment.testbed import Measurement
 from lab.bench.labels import label
 from lab.bench.migration.comparison_runner import CaseResult, ComparisonResult, as_data
 from lab.bench.migration.comparisons import comparison
 from lab.bench.page import as_html
 from lab.bench.report import comparison_section, comparison_table, conclusion
-from lab.experiment.saved import read_saved
-from lab.experiment.testbed import Measurement
 from lab.report.page import Machine, as_rich
 from tests.support.parsed_html import MARKUP, ParsedHtml
 

@@ -3,10 +3,10 @@ from pathlib import Path
 
 import pytest
 
+from lab.bench.experiment.case import Case
 from lab.bench.migration import growth
 from lab.bench.migration.comparison_runner import ComparisonResult, run_comparison
 from lab.bench.migration.comparisons import GIB, LIGHT, comparison
-from lab.experiment.case import Case
 
 TINY = replace(
     comparison("streams"),

@@ -5,9 +5,9 @@ import resource
 import sys
 from pathlib import Path
 
+from lab.bench.experiment.probe import Probe, resident
 from lab.cluster import Cluster, Data
 from lab.deploy.launch import Programs
-from lab.experiment.probe import Probe, resident
 from lab.polling import until
 from lab.process.procfs import Process
 from tests.live.cluster import live_cluster

@@ -1,6 +1,6 @@
-"""Shared set-up for tests of `lab/experiment/design.py`."""
+"""Shared set-up for tests of `lab/bench/experiment/design.py`."""
 
-from lab.experiment.design import load_experiment
+from lab.bench.experiment.design import load_experiment
 
 
 def load(folder, text, encoding="utf-8"):

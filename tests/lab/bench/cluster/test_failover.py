@@ -10,8 +10,7 @@ from lab.bench.cluster.failover import (
     rows,
     topology_lines,
 )
-from lab.cluster import make_topology
-from lab.experiment.failover_bounds import (
+from lab.bench.experiment.failover_bounds import (
     MODES,
     PER_VM_S,
     Case,
@@ -21,6 +20,7 @@ from lab.experiment.failover_bounds import (
     running_bound_s,
     view_bound_s,
 )
+from lab.cluster import make_topology
 from protocol.names import QuorumMode, Timing
 
 MAJORITY = Case(QuorumMode.NODE_MAJORITY, 3, Victim.ANY)

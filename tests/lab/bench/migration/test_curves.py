@@ -3,6 +3,7 @@ from pathlib import Path
 
 import pytest
 
+from lab.bench.experiment.host_load import busy_loops
 from lab.bench.migration.curves import (
     MEMORY_SHARES,
     PROGRAMS,
@@ -10,7 +11,6 @@ from lab.bench.migration.curves import (
     factors,
     section,
 )
-from lab.experiment.host_load import busy_loops
 
 VM_BYTES = 256 << 20
 

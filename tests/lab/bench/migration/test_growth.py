@@ -1,8 +1,8 @@
 import pytest
 
+from lab.bench.experiment.testbed import Measurement
 from lab.bench.migration.growth import Series, goodput_rows, lag_rows, large_bytes
 from lab.errors import LabError
-from lab.experiment.testbed import Measurement
 
 GIB = 1 << 30
 

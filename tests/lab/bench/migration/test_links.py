@@ -5,10 +5,10 @@ from dataclasses import replace
 
 import pytest
 
+from lab.bench.experiment.testbed import Measurement
 from lab.bench.migration import links
 from lab.bench.migration.comparisons import NAMES, TIMED_GOALS, comparison
 from lab.bench.migration.links import Link, LinkResult
-from lab.experiment.testbed import Measurement
 from protocol.workload import parse_workload
 
 LINK = Link("netns", 100, 0)

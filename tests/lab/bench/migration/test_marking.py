@@ -2,6 +2,7 @@ import re
 
 import pytest
 
+from lab.bench.experiment.testbed import Measurement
 from lab.bench.migration.comparison_runner import CaseResult, ComparisonResult
 from lab.bench.migration.comparisons import comparison
 from lab.bench.migration.marking import (
@@ -12,7 +13,6 @@ from lab.bench.migration.marking import (
     sent_share,
     table,
 )
-from lab.experiment.testbed import Measurement
 from protocol.names import PAGE_BYTES
 
 MARKING_COMPARISON = comparison("marking")

@@ -5,8 +5,8 @@ import io
 import pytest
 from rich.console import Console
 
+from lab.bench.experiment.stats import spread_text
 from lab.bench.storage.guest_io import GuestIoResult, as_table, death_max_s
-from lab.experiment.stats import spread_text
 from lab.report.page import as_rich
 
 FOUND = GuestIoResult([100e6, 80e6], [50e6, 60e6], [0.2, 0.3], [5.0])

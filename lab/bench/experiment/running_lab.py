@@ -1,0 +1,56 @@
+"""A testbed in a user's running lab. It adds VMs of its own, and removes them again."""
+
+import secrets
+from dataclasses import dataclass, field
+
+from cli.errors import CliError
+from lab.bench.experiment.conditions import Unsupported
+from lab.bench.experiment.testbed import Place, Testbed
+from lab.cluster import Cluster
+from lab.errors import LabError
+from lab.process.interrupts import uninterrupted
+from protocol.units import exact_size
+
+
+@dataclass(kw_only=True)
+class RunningLab(Testbed):
+    """`topology` and `folder` are not used. `memory_bytes` is the size of the largest VM."""
+
+    cluster: Cluster
+    memory_bytes: int
+    vm: str = field(default_factory=lambda: f"experiment-{secrets.token_hex(4)}")
+    is_own: bool = False
+
+    @property
+    def nodes(self) -> tuple[str, ...]:
+        return self.place.source, self.place.target
+
+    async def start(self) -> Cluster:
+        """Choose two nodes with room, so that no VM of the user's has to give way."""
+        if self._cluster is None:
+            nodes = tuple(
+                node["name"]
+                for node in await self.cluster.api.nodes()
+                if node["state"] == "Up" and node["memory_free_bytes"] >= self.memory_bytes
+            )[:2]
+            if len(nodes) < 2:
+                raise Unsupported(
+                    f"the lab needs two nodes that are Up and have {exact_size(self.memory_bytes)} "
+                    "free: see hvlab node list, or use less memory"
+                )
+            self.place = Place(source=nodes[0], target=nodes[1])
+            self._cluster = self.cluster
+        return self.cluster
+
+    async def stop(self) -> None:
+        try:
+            with uninterrupted():
+                await self.abandon()
+        except (LabError, CliError) as error:
+            raise LabError(
+                f"the experiment's VMs may still be in the lab ({error}): run hvlab vm stop and "
+                f"hvlab vm delete for {', '.join(self.vms)}"
+            ) from error
+        finally:
+            self._guest = None
+            self.vms = []

@@ -1,0 +1,100 @@
+"""Which experiment may continue the runs in a folder."""
+
+import json
+import shutil
+from pathlib import Path
+
+import pytest
+
+from lab.bench.experiment.comparison import compare
+from lab.bench.experiment.design import BUILTIN, load_experiment
+from lab.bench.experiment.identity import as_begun, start_entry
+from lab.bench.experiment.labs import OWN_LAB
+from lab.bench.experiment.runner import run_experiment
+from lab.bench.experiment.saved import read_saved
+from lab.errors import TopologyError
+
+FINGERPRINTS_OF_F40A36FA = {
+    "compression": "7cfe1f905892dbb413c413d28de02046075ac5b89457c504873a74751921fb52",
+    "compression-random": "c2ef527a92fd14be47465ee0fe7baebfad924ed6f026b8651d1d627cbfbc7b41",
+    "encryption": "8260dab9cc102880b5e1bfdb68601dc64cbd3dbee79e727c06d7633164146fca",
+    "workloads": "30f761234099ea7de90b355486085630d0da4b5dc2b6477e45ffb70f1f02815a",
+    "goals/delta": "ac13dbf7291d0db7e8247072e98f50ce81d3bad7f6e034b6e4b5e3368bc90be8",
+    "goals/random": "a00dd8b4f9f6c97dbe841d60fa622f6ae0370df9ae3447bf348f730dac27e87a",
+    "goals/text": "69c1f8db282e610a9ac129304b738f6140176aa1e145cf56173d7de3aa52af1d",
+}
+
+
+@pytest.mark.parametrize("name", FINGERPRINTS_OF_F40A36FA)
+def test_released_run_of_a_builtin_experiment_continues_under_its_rate_limit(name, tmp_path):
+    experiment = load_experiment(Path(name))
+
+    begun = as_begun(experiment, FINGERPRINTS_OF_F40A36FA[name], tmp_path, predict=False)
+
+    assert begun.cases[-1].rate_bytes_per_s == 118_000_000
+
+
+def test_users_file_that_has_changed_in_the_same_way_is_refused(tmp_path):
+    experiment = load_experiment(Path(shutil.copy(BUILTIN / "compression.yaml", tmp_path)))
+
+    with pytest.raises(TopologyError, match="--output"):
+        as_begun(experiment, FINGERPRINTS_OF_F40A36FA["compression"], tmp_path, predict=False)
+
+
+def with_trace(folder, last_page, repeats=1):
+    intervals = [[0.1, f"1-{last_page}"]]
+    trace = {"kind": "hvlab-trace", "format": 1, "memory_bytes": "8MiB", "intervals": intervals}
+    (folder / "app.json").write_text(json.dumps(trace))
+    (folder / "e.yaml").write_text(
+        f"repeats: {repeats}\nwarmup: 0\nfixed: {{memory: 8MiB, workload: 'trace:app.json'}}\n"
+    )
+    return load_experiment(folder / "e.yaml")
+
+
+def save_one_run(experiment, folder, **changes):
+    start = start_entry(experiment, predict=False, lab=OWN_LAB) | changes
+    run = {"case": "default", "repeat": 1, "outcome": "failed", "reason": "the stored run"}
+    folder.mkdir()
+    (folder / "runs.jsonl").write_text(f"{json.dumps(start)}\n{json.dumps(run)}\n")
+    return folder
+
+
+def test_edited_trace_is_refused(tmp_path):
+    output = save_one_run(with_trace(tmp_path, 10), tmp_path / "out")
+
+    with pytest.raises(TopologyError, match=r"app\.json changed.*--output"):
+        run_experiment(with_trace(tmp_path, 1500), output, print)
+
+
+def test_comparison_names_an_edited_trace(tmp_path):
+    old = save_one_run(with_trace(tmp_path, 10), tmp_path / "old")
+    new = save_one_run(with_trace(tmp_path, 1500), tmp_path / "new")
+
+    (difference,) = compare(read_saved(old), read_saved(new), (), 0.1).differences
+
+    assert "app.json" in difference
+
+
+@pytest.mark.parametrize("changes", [{}, {"source": "other"}, {"warmup": 3}, {"machine": "other"}])
+def test_finished_runs_of_other_conditions_are_reused_with_a_warning(changes, tmp_path):
+    experiment = with_trace(tmp_path, 10)
+    output = save_one_run(experiment, tmp_path / "out", **changes)
+    notes = []
+
+    run_experiment(experiment, output, notes.append)
+
+    warnings = [note for note in notes if note.startswith("warning")]
+    assert len(warnings) == len(changes)
+    assert all(key in warnings[0] for key in changes)
+
+
+@pytest.mark.live
+@pytest.mark.slow
+def test_runs_of_other_conditions_are_set_aside_and_done_again(tmp_path):
+    output = save_one_run(with_trace(tmp_path, 10), tmp_path / "out", source="other")
+    before = (output / "runs.jsonl").read_text()
+
+    _, runs = run_experiment(with_trace(tmp_path, 10, repeats=2), output, print)
+
+    assert [run["outcome"] for run in runs] == ["completed", "completed"]
+    assert (output / "runs-1.jsonl").read_text() == before
