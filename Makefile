@@ -164,10 +164,10 @@ mutants: $(INSTALLED) bytecode ## plant a bug for each invariant in real process
 	@$(VENV)/bin/python -m pytest -v -n 3 --dist load --maxschedchunk 1 tests/live/faults/test_process_mutants.py
 
 rehearsal-runs: setup ## record the runs again that the judge's tests read
-	@HVLAB_RECORD_RUNS=1 $(VENV)/bin/python -m pytest -v -n 2 tests/lab/rehearsal/live/test_pairs.py
+	@HVLAB_RECORD_RUNS=1 $(VENV)/bin/python -m pytest -v -n 2 tests/lab/windows/rehearsal/live/test_pairs.py
 
 rehearse-mutants: $(INSTALLED) bytecode ## rehearse six careful scripts and their mutants, and count the misses; RESUME=1 goes on after a stop
-	@$(VENV)/bin/python -m tests.lab.rehearsal.mutation $(if $(RESUME),--resume)
+	@$(VENV)/bin/python -m tests.lab.windows.rehearsal.mutation $(if $(RESUME),--resume)
 
 MINUTES ?= 60
 

@@ -28,7 +28,7 @@ MAY_IMPORT = {
     "hvlab": set[str](),
     "lab": {"protocol", "linux_image", "agent", "coordinator", "san", "cli", "console", "hvlab"},
 }
-WINDOWS_SIDE = ("cli/pwsh", "lab/winrm", "lab/rehearsal", "lab/whatif")
+WINDOWS_SIDE = ("cli/pwsh", "lab/winrm", "lab/windows/rehearsal", "lab/windows/whatif")
 MAY_IMPORT_WINDOWS_SIDE = (
     "cli/commands/powershell.py",
     "cli/io/runner.py",

@@ -27,7 +27,7 @@ tests/lab/verify/selftest/partitions/test_partitions.py:
   - "!test_only_the_side_with_quorum_*[5-DiskOnly]"
 
 # Each fault runs live under the flawed script. The judge gets the mended scripts' stored runs in `make test`.
-tests/lab/rehearsal/live/test_pairs.py:
+tests/lab/windows/rehearsal/live/test_pairs.py:
   - test_only_the_flawed_script_has_a_finding[mended-*]
   - test_only_the_flawed_script_has_a_finding[flawed-stop-without-finally]
 
@@ -114,7 +114,7 @@ tests/live/manual/test_failure_examples.py:
   - test_examples_pass[netns]
 
 # Further places of a gap.
-tests/lab/rehearsal/live/test_command.py:
+tests/lab/windows/rehearsal/live/test_command.py:
   - test_gap_removes_no_finding_of_a_strict_rehearsal[*]
   - "!test_gap_removes_no_finding_of_a_strict_rehearsal[before]"
   - "!test_gap_removes_no_finding_of_a_strict_rehearsal[catch]"

@@ -11,7 +11,7 @@ from typing import Any
 from cli.errors import EXIT_FAILED, EXIT_OK
 from lab.containers.docker import ROOT, compose_argv, run_command
 from lab.errors import LabError
-from lab.rehearsal import example
+from lab.windows.rehearsal import example
 from tests.compose.project import Note, expect
 
 FILE = "run.yaml"

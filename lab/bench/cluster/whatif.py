@@ -17,8 +17,8 @@ from lab.bench.benchmark import (
 from lab.report.page import Table
 from lab.topology.topology import Topology, parse_topology
 from lab.verify.checker.evidence import Evidence
-from lab.whatif.answers import answer_cases
-from lab.whatif.cases import cases_of
+from lab.windows.whatif.answers import answer_cases
+from lab.windows.whatif.cases import cases_of
 
 NODES, VMS, VOLUMES = 16, 500, 8
 GOAL_S = 156.0

@@ -22,9 +22,9 @@ from lab.process.interrupts import cancel_on_signals
 from protocol.units import parse_seconds
 
 if TYPE_CHECKING:
-    from lab.rehearsal.stubs import Stubs
-    from lab.rehearsal.subject import Subject
     from lab.topology.topology import Topology
+    from lab.windows.rehearsal.stubs import Stubs
+    from lab.windows.rehearsal.subject import Subject
 
 TOPOLOGY, TIMEOUT, HANG_AFTER = "sample", "5min", "65min"
 
@@ -170,23 +170,23 @@ def rehearse(
 
     Exit codes: 0 no finding, 1 a finding, 4 inconclusive.
     """
-    from lab.rehearsal import labs, report
-    from lab.rehearsal.acceptances import Acceptances
-    from lab.rehearsal.annotations import as_annotations
-    from lab.rehearsal.findings import Code
-    from lab.rehearsal.inspection import inspect
-    from lab.rehearsal.own_node import find_node
-    from lab.rehearsal.rehearsal import Rehearsal
-    from lab.rehearsal.results import Results
-    from lab.rehearsal.selection import Selection, Shard
-    from lab.rehearsal.setup_file import load_setup_file, set_up
-    from lab.rehearsal.stubs import load_stub_file
-    from lab.rehearsal.subject import typed_path
-    from lab.rehearsal.surroundings import surroundings
-    from lab.rehearsal.trial import Setup
     from lab.report.page import Machine
     from lab.topology.effects import unused_keys
     from lab.verify.scenarios.results import EXIT_CODES
+    from lab.windows.rehearsal import labs, report
+    from lab.windows.rehearsal.acceptances import Acceptances
+    from lab.windows.rehearsal.annotations import as_annotations
+    from lab.windows.rehearsal.findings import Code
+    from lab.windows.rehearsal.inspection import inspect
+    from lab.windows.rehearsal.own_node import find_node
+    from lab.windows.rehearsal.rehearsal import Rehearsal
+    from lab.windows.rehearsal.results import Results
+    from lab.windows.rehearsal.selection import Selection, Shard
+    from lab.windows.rehearsal.setup_file import load_setup_file, set_up
+    from lab.windows.rehearsal.stubs import load_stub_file
+    from lab.windows.rehearsal.subject import typed_path
+    from lab.windows.rehearsal.surroundings import surroundings
+    from lab.windows.rehearsal.trial import Setup
     from protocol.windows.personalities import Personality
 
     if function and is_program:
@@ -275,7 +275,7 @@ def rehearse(
         if junit is not None:
             junit.write_text(report.as_junit(results), encoding="utf-8")
         if html is not None:
-            from lab.rehearsal.page import as_html
+            from lab.windows.rehearsal.page import as_html
 
             command = shlex.join(["hvlab", *sys.argv[1:]])
             html.write_text(as_html(results, machine, command), encoding="utf-8")
@@ -292,8 +292,8 @@ def rehearse(
 
 
 def _subject(name: str, arguments: list[str], *, is_program: bool) -> "Subject":
-    from lab.rehearsal.example import is_example, listing, load_example
-    from lab.rehearsal.subject import load_program, load_script
+    from lab.windows.rehearsal.example import is_example, listing, load_example
+    from lab.windows.rehearsal.subject import load_program, load_script
 
     if is_program:
         return load_program(name, arguments)
@@ -312,9 +312,9 @@ def _topology(
     *,
     is_strict: bool,
 ) -> "Topology":
-    from lab.rehearsal.node_names import with_node_names
-    from lab.rehearsal.subject import typed_path
     from lab.topology.topology import builtin, find_topology
+    from lab.windows.rehearsal.node_names import with_node_names
+    from lab.windows.rehearsal.subject import typed_path
 
     if node_names is None:
         topology = find_topology(typed_path(name), personality=personality)
@@ -354,8 +354,8 @@ def _warn(subject: "Subject", stubs: "Stubs", *, is_offline: bool, may_ask: bool
 
     Return whether to run offline.
     """
-    from lab.rehearsal.report import printable
-    from lab.rehearsal.surroundings import describe_outside_commands
+    from lab.windows.rehearsal.report import printable
+    from lab.windows.rehearsal.surroundings import describe_outside_commands
 
     warning = f"{subject.name} will run many times, with your rights on this machine."
     typer.echo(printable(warning), err=True)

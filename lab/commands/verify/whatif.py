@@ -59,11 +59,11 @@ def whatif(
     """
     from lab.topology.topology import find_topology
     from lab.verify.scenarios.results import EXIT_CODES
-    from lab.whatif import report, summary
-    from lab.whatif.answers import answer_cases, overall_verdict
-    from lab.whatif.cases import cases_of
-    from lab.whatif.findings import condition_findings
-    from lab.whatif.page import render_html
+    from lab.windows.whatif import report, summary
+    from lab.windows.whatif.answers import answer_cases, overall_verdict
+    from lab.windows.whatif.cases import cases_of
+    from lab.windows.whatif.findings import condition_findings
+    from lab.windows.whatif.page import render_html
 
     try:
         max_down_s = math.inf if max_down is None else parse_seconds(max_down)

@@ -18,8 +18,8 @@ from coordinator.vms.create_request import CreateVm
 from coordinator.vms.group_operations import MoveGroup
 from coordinator.vms.lifecycle import StartVm, StopVm
 from lab.topology.topology import parse_topology
-from lab.whatif.answers import answer_cases
-from lab.whatif.cases import cases_of
+from lab.windows.whatif.answers import answer_cases
+from lab.windows.whatif.cases import cases_of
 from protocol.error_codes import ErrorCode
 from protocol.names import Verify
 from tests.coordinator.builders import spec

@@ -8,8 +8,8 @@ from lab.cluster import ANY_PORT
 from lab.home import Home
 from lab.topology.topology import load_topology
 from lab.verify.scenarios.execution import check_expectations, run_live, run_simulated
-from lab.whatif.answers import TIME_MARGIN, TIME_MARGIN_S, answer_cases
-from lab.whatif.cases import cases_of
+from lab.windows.whatif.answers import TIME_MARGIN, TIME_MARGIN_S, answer_cases
+from lab.windows.whatif.cases import cases_of
 
 OFFICE = Path(__file__).parents[3] / "docs/examples/whatif/office.yaml"
 

@@ -265,7 +265,7 @@ async def test_killed_test_run_leaves_no_process_even_if_its_server_has_died(tmp
 async def test_killed_rehearsal_leaves_no_process(tmp_path):
     script = tmp_path / "hang.ps1"
     script.write_text(f"sh -c 'setsid sleep 900 & touch {tmp_path}/running; sleep 900'")
-    topology = ROOT / "tests/lab/rehearsal/live/lab.yaml"
+    topology = ROOT / "tests/lab/windows/rehearsal/live/lab.yaml"
     argv = [sys.executable, "-m", "lab", "rehearse", script, "--topology", topology]
 
     await assert_kill_leaves_no_process(argv, tmp_path)
