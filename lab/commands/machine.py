@@ -51,7 +51,7 @@ def doctor(
     if not kvm:
         _print_checks(check_machine(), as_json)
         return
-    from lab.demo.kvm_trial import check_kvm_fully
+    from lab.commands.demo.kvm_trial import check_kvm_fully
 
     checks = check_kvm_fully()
     _print_checks(checks, as_json)

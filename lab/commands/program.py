@@ -34,12 +34,12 @@ COMMAND_MODULES = {
     "lab.commands.topologies": ("topology",),
     "lab.commands.hosts": ("hosts",),
     "lab.commands.verify.simulations": ("sim",),
-    "lab.commands.demo": ("demo",),
+    "lab.commands.demo.command": ("demo",),
     "lab.commands.bench": ("bench",),
     "lab.commands.experiment": ("experiment",),
     "lab.commands.compare": ("compare",),
     "lab.commands.traces": ("trace",),
-    "lab.commands.completion": ("completion", "complete-line"),
+    "lab.commands.completion.command": ("completion", "complete-line"),
     "lab.commands.machine": ("doctor", "image"),
 }
 

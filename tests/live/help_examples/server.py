@@ -20,7 +20,7 @@ from lab.start import main
 SLOW_MODULES = (
     "cli.pwsh.io.command",
     "lab.verify.scenarios.judged.live_runs",
-    "lab.demo.runner",
+    "lab.commands.demo.runner",
     "lab.deploy.form_cluster",
     "lab.deploy.doctor",
     "lab.faults.live",

@@ -17,9 +17,9 @@ import rich.console
 from playwright.sync_api import expect
 
 from cli.io.client import Client
-from lab.demo.driver import DemoDriver
-from lab.demo.linux import LinuxDemo
-from lab.demo.report import Report
+from lab.commands.demo.driver import DemoDriver
+from lab.commands.demo.linux import LinuxDemo
+from lab.commands.demo.report import Report
 from lab.net.vmswitch.config import running_switch
 from lab.process.namespaces import run_in_namespace
 from lab.process.procfs import descendants, is_running

@@ -3,9 +3,9 @@
 import io
 
 from cli.io.terminal import Terminal
-from lab.demo.report import Report
-from lab.demo.runner import TOPOLOGY_FILE, run_on_lab
-from lab.demo.steps import STEPS
+from lab.commands.demo.report import Report
+from lab.commands.demo.runner import TOPOLOGY_FILE, run_on_lab
+from lab.commands.demo.steps import STEPS
 from lab.home import Home
 from lab.topology.topology import Timing, load_topology
 

@@ -22,10 +22,10 @@ from collections.abc import Awaitable, Callable, Sequence
 
 from cli.render.progress import current_step
 from lab.cluster import Data
-from lab.demo import checks
-from lab.demo.checks import MID_COPY, Check
-from lab.demo.driver import WAIT_S, DemoDriver
-from lab.demo.report import Result
+from lab.commands.demo import checks
+from lab.commands.demo.checks import MID_COPY, Check
+from lab.commands.demo.driver import WAIT_S, DemoDriver
+from lab.commands.demo.report import Result
 from lab.deploy.supervisor import kill_node, restart_node
 from lab.deploy.worker_probe import workers
 from lab.faults.network import LinkFault, Partition

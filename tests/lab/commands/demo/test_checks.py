@@ -8,10 +8,10 @@ import pytest
 
 from cli.errors import EXIT_FAILED, EXIT_INCONCLUSIVE, EXIT_OK
 from cli.io.terminal import Terminal
-from lab.demo import checks
-from lab.demo.checks import Check, Sample
-from lab.demo.report import Report, Result, exit_code, to_json
-from lab.demo.steps import STEPS
+from lab.commands.demo import checks
+from lab.commands.demo.checks import Check, Sample
+from lab.commands.demo.report import Report, Result, exit_code, to_json
+from lab.commands.demo.steps import STEPS
 from lab.net.clients.clients import LoadResult
 from lab.net.traffic import ClassTraffic
 

@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterator
 from enum import StrEnum
 
-from lab.completion.resolver import Completions, Line
+from lab.commands.completion.resolver import Completions, Line
 
 
 class Shell(StrEnum):

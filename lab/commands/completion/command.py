@@ -9,9 +9,9 @@ import typer
 
 from cli.errors import UsageError
 from cli.session import examples
+from lab.commands.completion import names, resolver, shells
+from lab.commands.completion.shells import Shell
 from lab.commands.program import program
-from lab.completion import names, resolver, shells
-from lab.completion.shells import Shell
 
 
 def completion(

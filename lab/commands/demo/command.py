@@ -31,7 +31,7 @@ def demo(
     its own result. Heartbeats are faster than the default, except with --keep, --console or
     --linux.
     """
-    from lab.demo.runner import run_demo
+    from lab.commands.demo.runner import run_demo
 
     raise typer.Exit(
         run_demo(keep=keep, console=console, as_json=as_json, linux=linux, verbose=verbose)

@@ -9,7 +9,7 @@ from rich.text import Text
 
 from cli.errors import EXIT_FAILED, EXIT_INCONCLUSIVE, EXIT_OK
 from cli.render import tables
-from lab.demo.checks import Check
+from lab.commands.demo.checks import Check
 from protocol.api.attempts import Attempt
 
 MARKS = {True: ("✓", "green"), False: ("✗", "red"), None: ("?", "yellow")}

@@ -6,9 +6,9 @@ from pathlib import Path
 import pytest
 
 from hvlab._paths import child_environment
+from lab.commands.completion.resolver import Completions, complete, split
+from lab.commands.completion.shells import Shell, reply
 from lab.commands.program import program
-from lab.completion.resolver import Completions, complete, split
-from lab.completion.shells import Shell, reply
 from tests.cli.fake_api import FakeApi, serving
 
 NAMES = {

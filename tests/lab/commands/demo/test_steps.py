@@ -2,10 +2,10 @@ import asyncio
 
 import rich.console
 
-from lab.demo.checks import Check
-from lab.demo.driver import STALL_TIMEOUT_S, Watchdog
-from lab.demo.report import Report
-from lab.demo.runner import run_steps
+from lab.commands.demo.checks import Check
+from lab.commands.demo.driver import STALL_TIMEOUT_S, Watchdog
+from lab.commands.demo.report import Report
+from lab.commands.demo.runner import run_steps
 from tests.support.virtual_time import VirtualTimeLoop
 
 

@@ -11,8 +11,8 @@ from dataclasses import dataclass, field
 from cli.errors import RequestRefused
 from cli.render.progress import MigrationProgress, current_step, has_ended, sent_bytes
 from lab.cluster import Cluster, Data
-from lab.demo.checks import Sample, steps_of
-from lab.demo.report import Report
+from lab.commands.demo.checks import Sample, steps_of
+from lab.commands.demo.report import Report
 from lab.errors import LabError
 from lab.faults.active import ActiveFaults
 from lab.faults.interface import Fault

@@ -9,8 +9,8 @@ from collections.abc import Sequence
 from itertools import pairwise
 
 from lab.cluster import Data
-from lab.demo.checks import Check, evaluate
-from lab.demo.driver import DemoDriver
+from lab.commands.demo.checks import Check, evaluate
+from lab.commands.demo.driver import DemoDriver
 from lab.errors import LabError
 from lab.net.clients.ssh import wait_for_ssh
 from lab.polling import until

@@ -18,13 +18,13 @@ from cli.io.runner import run
 from cli.io.terminal import Terminal
 from hvlab.io.fork_server import use_fork_server
 from lab.cluster import Data, prepare_linux_guests
+from lab.commands.demo import checks
+from lab.commands.demo import linux as linux_demo
+from lab.commands.demo.checks import Check
+from lab.commands.demo.driver import DemoDriver, Watchdog
+from lab.commands.demo.report import Report, Result, exit_code, to_json
+from lab.commands.demo.steps import INDEPENDENT_STEPS, STEPS, Demo
 from lab.console_host.launch import listen, start_console
-from lab.demo import checks
-from lab.demo import linux as linux_demo
-from lab.demo.checks import Check
-from lab.demo.driver import DemoDriver, Watchdog
-from lab.demo.report import Report, Result, exit_code, to_json
-from lab.demo.steps import INDEPENDENT_STEPS, STEPS, Demo
 from lab.deploy.form_cluster import bring_up, keep_logs
 from lab.deploy.supervisor import stop_lab
 from lab.errors import LabError
