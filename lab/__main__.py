@@ -15,7 +15,7 @@ from lab.commands.forwarding import (
 from lab.commands.labs import find_api, find_folder, find_traffic, lab_names
 from lab.commands.program import program as program
 from lab.commands.program import program_to_run
-from lab.errors import LabError
+from lab.common.errors import LabError
 
 
 def main() -> None:

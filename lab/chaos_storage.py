@@ -9,11 +9,11 @@ import typer
 
 from cli.errors import EXIT_FAILED, EXIT_OK, CliError, Inconclusive, Interrupted
 from cli.io.runner import INTERRUPTED
-from lab.cluster import ANY_PORT
 from lab.commands.labs import progress_printer
 from lab.commands.verify.chaos import STORAGE_ROUNDS, run_storage
-from lab.errors import LabError
-from lab.home import Home
+from lab.common.errors import LabError
+from lab.deploy.cluster import ANY_PORT
+from lab.process.home import Home
 
 
 def main(

@@ -7,7 +7,7 @@ import resource
 import sys
 from pathlib import Path
 
-from lab.errors import LabError
+from lab.common.errors import LabError
 from lab.net.fabric.layout import VmNetwork
 from lab.net.relay import plan
 from lab.net.relay.io.program import run

@@ -15,7 +15,7 @@ from lab.bench.experiment.design import BUILTIN, Experiment, load_experiment
 from lab.bench.experiment.runs import Run
 from lab.bench.experiment.theory import TOLERANCE
 from lab.bench.guide_claims import CLAIMS, Claim, Finding, judge, judge_theory
-from lab.errors import TopologyError
+from lab.common.errors import TopologyError
 from lab.report.page import TONES, Section, Table
 
 THEORY = f"Where the link is the limit, the copy is within {TOLERANCE * 100:g} % of theory"

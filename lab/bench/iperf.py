@@ -6,7 +6,7 @@ import subprocess
 from contextlib import suppress
 
 from agent.migration.stream.io.connection import CONGESTION_CONTROL
-from lab.errors import LabError
+from lab.common.errors import LabError
 
 SECONDS = 2
 BUFFER_SIZE = "1M"

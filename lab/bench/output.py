@@ -16,7 +16,7 @@ from lab.bench.experiment.identity import installed_versions
 from lab.bench.experiment.machine_features import machine_features
 from lab.bench.migration import comparisons
 from lab.bench.page import as_html
-from lab.errors import LabError
+from lab.common.errors import LabError
 from lab.report.page import Machine
 
 

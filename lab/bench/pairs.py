@@ -6,7 +6,7 @@ from typing import TypeVar
 from lab.bench.experiment.probe import resident
 from lab.bench.experiment.stats import Note, Spread, interleaved, ratios
 from lab.bench.migration.goals import Goal, GoalResult
-from lab.home import LabRecord
+from lab.process.home import LabRecord
 
 T = TypeVar("T")
 Figures = tuple[float, ...]

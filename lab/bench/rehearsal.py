@@ -18,8 +18,8 @@ from lab.bench.benchmark import (
 )
 from lab.bench.experiment.stats import ratios, spread_text
 from lab.bench.shell import HVLAB
-from lab.errors import LabError
-from lab.home import Home
+from lab.common.errors import LabError
+from lab.process.home import Home
 from lab.report.page import Table
 from lab.verify.checker.evidence import Evidence
 

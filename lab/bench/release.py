@@ -10,10 +10,10 @@ from pathlib import Path
 
 from cli.io.client import Client
 from hvlab._paths import ROOT
-from lab.cluster import Cluster
+from lab.common.errors import LabError
+from lab.deploy.cluster import Cluster
 from lab.deploy.supervisor import stop_lab
-from lab.errors import LabError
-from lab.home import Home
+from lab.process.home import Home
 from lab.process.interrupts import uninterrupted
 
 LAB = "bench"

@@ -33,7 +33,7 @@ from lab.bench.migration.run_goals import NAMES
 from lab.bench.output import Output, unused_files
 from lab.bench.parts import BENCHMARKS, run_part
 from lab.bench.report import comparison_section, comparison_table, conclusion
-from lab.errors import LabError
+from lab.common.errors import LabError
 from lab.process.interrupts import interrupt_on_termination, uninterrupted
 from lab.report.page import Table, as_rich
 from protocol.errors import ClusterError

@@ -24,8 +24,8 @@ from lab.bench.benchmark import (
 )
 from lab.bench.cluster import scale
 from lab.bench.experiment.stats import Note, Spread, format_number, interleaved
-from lab.errors import LabError
-from lab.home import Home
+from lab.common.errors import LabError
+from lab.process.home import Home
 from lab.report.page import Table
 from lab.verify.checker.evidence import Evidence
 

@@ -18,7 +18,7 @@ from hvlab.io.fork_server import use_fork_server
 from lab.commands.labs import ReapingRunner
 from lab.commands.program import program
 from lab.commands.replies import print_reply
-from lab.errors import LabError
+from lab.common.errors import LabError
 from protocol.io.text_file import read_input_line
 
 KNOWN_ERRORS = (CliError, LabError)

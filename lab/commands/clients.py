@@ -28,11 +28,11 @@ from lab.commands.labs import (
     progress_printer,
     reach_lab,
 )
-from lab.errors import LabError
-from lab.home import LabRecord
+from lab.common.errors import LabError
 from lab.net.clients.access import VmAccess, find_access
 from lab.net.vmswitch.config import container_folder
 from lab.process.clock import to_timestamp
+from lab.process.home import LabRecord
 from protocol.units import plural
 
 if TYPE_CHECKING:

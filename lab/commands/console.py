@@ -15,7 +15,7 @@ import typer
 from cli.errors import UsageError
 from cli.session import ApiUrl, Json, Lab, examples
 from lab.commands.labs import enter_lab, home, print_json
-from lab.errors import LabError
+from lab.common.errors import LabError
 from protocol.io import short_log
 
 

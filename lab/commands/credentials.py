@@ -7,8 +7,8 @@ import typer
 
 from cli.session import Json, examples
 from lab.commands.labs import LabName, find_lab, print_json
+from lab.common.errors import LabError
 from lab.deploy.tokens import token_path
-from lab.errors import LabError
 from protocol.auth.io.secret_file import create_secret_file
 
 secret = typer.Typer(

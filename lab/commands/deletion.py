@@ -12,8 +12,8 @@ from agent.storage.errors import NotMountable
 from agent.storage.witness_signature import is_witness
 from cli.errors import UsageError
 from cli.io.runner import prompt_terminal
-from lab.home import LabRecord
 from lab.net.fabric.layout import COMPOSE
+from lab.process.home import LabRecord
 from lab.verify.recording.images import ImageFile, Piece, disk_pieces, files_in, files_on
 from protocol.names import VmName
 from protocol.vm_files import configuration_path, recorded_parent

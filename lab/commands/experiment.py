@@ -12,7 +12,7 @@ import typer
 from cli.io.terminal import Terminal
 from cli.session import Json, examples
 from lab.commands.lab_choice import ApiOption, FabricOption, NameOption, Rootless, choose_lab
-from lab.errors import LabError
+from lab.common.errors import LabError
 
 
 def experiment(

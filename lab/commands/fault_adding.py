@@ -7,7 +7,7 @@ import typer
 
 from cli.io.runner import run
 from lab.commands.labs import HVLAB, as_in_lab, print_json
-from lab.home import LabRecord
+from lab.process.home import LabRecord
 
 if TYPE_CHECKING:
     from lab.faults.armed import ArmedFault

@@ -42,9 +42,9 @@ from lab.commands.labs import (
     reach_lab,
     unreachable_compose_project,
 )
-from lab.errors import UnknownNode
+from lab.common.errors import UnknownNode
 from lab.faults.catalog import find
-from lab.home import FAULT_LIST, LabRecord
+from lab.process.home import FAULT_LIST, LabRecord
 from protocol.naming import same_name
 from protocol.units import plural
 

@@ -12,16 +12,16 @@ from agent.vm.qemu.io.request_file import write_requests
 from agent.vm.qemu.program_output import NEW_TEST
 from agent.vm.qemu.requests import LabRequests
 from cli.errors import Inconclusive
+from lab.common.polling import Poll
 from lab.faults.guest_requests import (
     GUEST_TIMEOUT_S,
     change_requests,
     current_requests,
     until_applied,
 )
-from lab.home import LabRecord
 from lab.net.vmswitch.config import switch_folder
 from lab.net.vmswitch.control import forget_traffic, is_open_to_clients
-from lab.polling import Poll
+from lab.process.home import LabRecord
 from protocol.api.vms import Vm
 from protocol.vm_switch import vm_identity
 

@@ -14,7 +14,7 @@ from cli.session import Json, examples
 from lab.commands import stores
 from lab.commands.labs import print_json
 from lab.commands.topologies import TopologyArgument
-from lab.errors import LabError
+from lab.common.errors import LabError
 from protocol.errors import ClusterError
 from protocol.naming import escape_controls
 

@@ -16,7 +16,7 @@ from lab.commands.fault_options import EFFECT_OPTIONS, FaultName, with_options
 from lab.commands.faults import fault
 from lab.commands.labs import LabName, as_in_lab, find_api, print_json, progress_printer, reach_lab
 from lab.faults.catalog import CATALOG, FaultType, find
-from lab.home import LabRecord
+from lab.process.home import LabRecord
 
 if TYPE_CHECKING:
     from lab.faults.armed import ArmedFault

@@ -12,8 +12,8 @@ import typer
 
 from cli.session import Json, examples
 from lab.commands.labs import LabName, find_lab, print_json
-from lab.errors import LabError
-from lab.home import WINRM_HOST, WINRM_USER
+from lab.common.errors import LabError
+from lab.process.home import WINRM_HOST, WINRM_USER
 from lab.winrm.inventory import Connection, build_inventory
 
 

@@ -13,7 +13,7 @@ from cli.io.client import Client
 from cli.paths import path
 from cli.session import Json, examples
 from lab.commands.labs import LabName, find_lab, print_json
-from lab.errors import LabError
+from lab.common.errors import LabError
 from protocol.vm_settings.drives import iso_path_problem
 
 iso = typer.Typer(no_args_is_help=True, help="Give a lab's nodes ISO files for DVD drives.")

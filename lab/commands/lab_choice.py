@@ -8,8 +8,8 @@ import typer
 
 from lab.commands.forwarding import console_at
 from lab.commands.labs import compose_lab_at, find_api, lab_at, reach_lab
+from lab.common.errors import UnknownFabric
 from lab.deploy.fabrics import FABRICS
-from lab.errors import UnknownFabric
 
 if TYPE_CHECKING:
     from lab.bench.experiment.labs import LabChoice

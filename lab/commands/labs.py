@@ -22,11 +22,11 @@ from cli.io.runner import LiveRunner, run
 from cli.io.terminal import Terminal
 from cli.session import Json, examples
 from hvlab._paths import child_environment
+from lab.common.errors import LabError, NoSuchLab, TopologyChanged
 from lab.containers.shared_folder import shared_lab
 from lab.deploy.applied import kept_images, not_applied
-from lab.errors import LabError, NoSuchLab, TopologyChanged
-from lab.home import FAULT_LIST, WINRM_HOST, Home, LabRecord, find_record
 from lab.net.vmswitch.config import NAME as VM_SWITCH
+from lab.process.home import FAULT_LIST, WINRM_HOST, Home, LabRecord, find_record
 from lab.process.interrupts import cancel_on_signals
 from lab.process.procfs import boot_id
 from lab.process.wsl import is_wsl

@@ -26,13 +26,13 @@ from lab.commands.guest_resets import Clocks, after_restore, before_restore, pre
 from lab.commands.labs import reach_lab
 from lab.commands.program_output import read_consoles, read_output
 from lab.commands.replies import print_failure, print_reply
-from lab.errors import LabError
-from lab.home import LabRecord
+from lab.common.errors import LabError
+from lab.common.polling import Poll
 from lab.net.clients.serial_console import recent_lines
 from lab.net.vmswitch.config import switch_folder
 from lab.net.vmswitch.control import probe_port
-from lab.polling import Poll
 from lab.process.clock import STEADY_OFFSET_S, to_timestamp
+from lab.process.home import LabRecord
 from lab.verify.checker.disruptions import Disruption, account_as_data
 from lab.verify.checker.invariants import Finding, check_record
 from lab.verify.checker.migrations import awaits_cleanup

@@ -20,7 +20,7 @@ from cli.io.runner import run
 from hvlab.io.site import Site
 from lab.commands.labs import reach_lab
 from lab.commands.replies import print_failure, print_reply
-from lab.errors import LabError
+from lab.common.errors import LabError
 from lab.net.clients.access import find_access
 from lab.net.clients.forwarding import RESET, Streams, forward
 from lab.process.namespaces import run_in_namespace

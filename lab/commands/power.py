@@ -26,9 +26,9 @@ from lab.commands.labs import (
     reach_lab,
     unreachable_compose_project,
 )
-from lab.errors import LabError
-from lab.home import LabRecord, locked
-from lab.polling import Poll
+from lab.common.errors import LabError
+from lab.common.polling import Poll
+from lab.process.home import LabRecord, locked
 from lab.process.procfs import is_running
 
 

@@ -5,7 +5,7 @@ from pathlib import Path
 
 from agent.vm.qemu.io.console_log import LOG_BYTES_MAX, LOGS_FOLDER, ConsoleLog, read_log
 from agent.vm.qemu.program_output import NEW_TEST, program_output, whole_console
-from lab.errors import LabError
+from lab.common.errors import LabError
 from protocol.api.vms import Vm
 
 

@@ -3,7 +3,7 @@
 import json
 
 from cli.errors import CliError, error_json
-from lab.errors import LabError
+from lab.common.errors import LabError
 
 
 def print_reply(exit_code: int, answer: object) -> None:

@@ -12,6 +12,14 @@ from pathlib import Path
 
 from cli.errors import CliError, Inconclusive
 from cli.io.client import Client
+from lab.common.errors import (
+    LabError,
+    LabExists,
+    LabRunning,
+    StartFailed,
+    TopologyChanged,
+    TopologyError,
+)
 from lab.deploy import in_use, supervisor
 from lab.deploy.applied import (
     Applied,
@@ -31,12 +39,12 @@ from lab.deploy.provisioning import Note, Provisioner
 from lab.deploy.remedy import ONLY_NEW_LAB, Remedy
 from lab.deploy.settling import api_of, reporting_waits, until_settled
 from lab.deploy.winrm import remove_endpoints, start_endpoints
-from lab.errors import LabError, LabExists, LabRunning, StartFailed, TopologyChanged, TopologyError
 from lab.faults import witness_folders
 from lab.faults.healing import discard_faults
 from lab.faults.recovery import has_fault_in_force
 from lab.faults.wires import faults as network_faults
-from lab.home import (
+from lab.net.fabric.layout import COMPOSE
+from lab.process.home import (
     PROVISIONING,
     Home,
     LabRecord,
@@ -47,7 +55,6 @@ from lab.home import (
     witness_path,
     write_record,
 )
-from lab.net.fabric.layout import COMPOSE
 from lab.process.interrupts import uninterrupted
 from lab.process.procfs import machine_memory_bytes
 from lab.topology.changes import Change, Kind, compare, settings_of

@@ -4,18 +4,18 @@ import dataclasses
 from collections.abc import Sequence
 
 from cli.io.client import Client
+from lab.common.errors import LabError
+from lab.common.polling import until
 from lab.deploy import supervisor
 from lab.deploy.launch import Launch, Programs, with_links
 from lab.deploy.leaders import leading_api
 from lab.deploy.provisioning import Note
-from lab.errors import LabError
 from lab.faults.wires import faults as network_faults
-from lab.home import LabRecord, update_record
 from lab.net.fabric.layout import Layout
 from lab.net.fabric.loopback import running_layout
 from lab.net.relay.client import request_relay
 from lab.net.relay.plan import relayed_networks
-from lab.polling import until
+from lab.process.home import LabRecord, update_record
 from lab.process.procfs import is_running
 from lab.process.spawn import terminate
 from lab.topology.changes import Change, Kind, compare, settings_of

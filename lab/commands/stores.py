@@ -8,8 +8,8 @@ import typer
 from cli.commands.cluster import cluster
 from cli.session import Json, examples
 from lab.commands.labs import LabName, find_lab, print_json, progress_printer
-from lab.errors import LabError
-from lab.home import LabRecord
+from lab.common.errors import LabError
+from lab.process.home import LabRecord
 from protocol.errors import ClusterError
 
 File = Annotated[Path, typer.Argument(help="Path of the backup file.")]

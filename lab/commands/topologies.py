@@ -10,7 +10,7 @@ from cli.errors import UsageError
 from cli.io.runner import LiveRunner, run
 from cli.session import ApiUrl, CommonOptions, Json, examples
 from lab.commands.labs import find_api, print_json, progress_printer
-from lab.errors import LabError
+from lab.common.errors import LabError
 from protocol.processors import PROCESSORS
 from protocol.units import parse_seconds, plural
 

@@ -17,9 +17,9 @@ from lab.console_host.vm_client import run_client
 from lab.containers.shared_folder import shared_lab
 from lab.deploy.applied import not_applied
 from lab.deploy.traffic import read_traffic
-from lab.home import LabRecord
 from lab.net.clients.serial_console import SerialConsole
 from lab.net.vmswitch.config import container_folder
+from lab.process.home import LabRecord
 
 DEFAULT_PROJECT = "hvlab"
 BANNERS_MAX = 3

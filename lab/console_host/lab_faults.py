@@ -18,7 +18,7 @@ from console.live.faults import (
     TargetKind,
 )
 from console.live.timeline import FAULT, HEALED, Entry
-from lab.errors import LabError
+from lab.common.errors import LabError
 from lab.faults import interface, witness_folders
 from lab.faults.active import ActiveFaults
 from lab.faults.effects import Killed, Paused, SanDelay, SanPathCut, WitnessOffline
@@ -29,9 +29,9 @@ from lab.faults.process_ops import find_program
 from lab.faults.programs import ProcessFault
 from lab.faults.storage import CutSan
 from lab.faults.wires import faults as links
-from lab.home import LabRecord, find_record
 from lab.net.fabric.layout import SUPERVISED
 from lab.net.netns.cuts import Cut, host_cuts
+from lab.process.home import LabRecord, find_record
 from lab.process.procfs import is_running
 from lab.topology.san import SAN
 from protocol.units import exact_bit_rate

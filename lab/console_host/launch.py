@@ -13,10 +13,10 @@ from pathlib import Path
 from urllib.parse import urlencode
 
 from console.model.access import Tokens, derive
+from lab.common.errors import LabError
 from lab.deploy.console_record import running_console, write_console
 from lab.deploy.tokens import TOKEN_BYTES, create_secret, token_path
-from lab.errors import LabError
-from lab.home import LabRecord, find_record
+from lab.process.home import LabRecord, find_record
 from lab.process.spawn import kill, spawn, wait_until_ready
 from protocol.tokens import TOKEN_VARIABLE, parse_token
 

@@ -10,9 +10,9 @@ from agent.network.tcp_state import ECHO_PORT, REDIS_PORT
 from cli.errors import CliError
 from console.live.client_gaps import Sample
 from hvlab._paths import child_environment
-from lab.errors import LabError
-from lab.home import LabRecord
+from lab.common.errors import LabError
 from lab.net.clients.access import find_access
+from lab.process.home import LabRecord
 from protocol.guest_ports import client_port
 
 

@@ -12,6 +12,7 @@ import typer
 
 from cli.errors import CliError
 from cli.io import runner
+from lab.common.errors import LabError
 from lab.containers import image
 from lab.containers.demo import run_demo
 from lab.containers.docker import (
@@ -22,7 +23,6 @@ from lab.containers.docker import (
     remove,
 )
 from lab.containers.published import api_urls, console_url
-from lab.errors import LabError
 from lab.process.interrupts import TERMINATION_SIGNALS
 
 app = typer.Typer(no_args_is_help=True, add_completion=False, help=__doc__)

@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterable
 from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
 
-from lab.errors import LabError
+from lab.common.errors import LabError
 from lab.net.fabric.layout import DEFAULT_PORTS, Layout
 from lab.topology.networks import Wire, addresses, hosts_on, nic
 from lab.topology.san import SAN

@@ -11,6 +11,8 @@ from cli.docker_commands import compose_command, compose_project
 from cli.errors import CliError, NoApi, RequestRefused
 from cli.io.client import Client
 from cli.settled import Part
+from lab.common.errors import LabError
+from lab.common.polling import Poll, until
 from lab.containers.addressing import STATE
 from lab.containers.edited_topology import WANTED, hold_back
 from lab.containers.old_volumes import describe_old_volumes, find_old_volumes
@@ -23,8 +25,6 @@ from lab.deploy.program_sources import find_changed_sources
 from lab.deploy.provisioning import Note, Provisioner, has_cluster
 from lab.deploy.san import lun_ids
 from lab.deploy.settling import read_lab_missing, until_settled
-from lab.errors import LabError
-from lab.polling import Poll, until
 from lab.topology.changes import Kind, compare, settings_of
 from lab.topology.topology import Topology, load_topology
 from protocol.naming import is_file_name

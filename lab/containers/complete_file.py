@@ -14,6 +14,7 @@ import yaml
 
 from cli.docker_commands import FOLDER_VARIABLE, HTTP_PORT, PROJECT_VARIABLE
 from cli.io.compose_addresses import port_variable
+from lab.common.errors import LabError
 from lab.containers import guests, readiness, shared_folder
 from lab.containers.addressing import (
     STATE,
@@ -41,7 +42,6 @@ from lab.containers.compose_file import (
 from lab.containers.compose_yaml import Document, Group, dump_readable, dump_yaml
 from lab.deploy import vm_switch
 from lab.deploy.clock_control import clock_path
-from lab.errors import LabError
 from lab.net.fabric.layout import Layout
 from lab.net.netns.naming import OPERATORS
 from lab.topology.san import SAN

@@ -8,6 +8,7 @@ from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
 from types import MappingProxyType
 
+from lab.common.errors import LabError
 from lab.containers import stores, wires
 from lab.containers.addressing import (
     STATE,
@@ -21,10 +22,9 @@ from lab.containers.compose_yaml import Document
 from lab.deploy import san as san_launching
 from lab.deploy.launch import Programs
 from lab.deploy.tokens import secret_path
-from lab.errors import LabError
-from lab.home import witness_path
 from lab.net.fabric.layout import Layout
 from lab.net.netns.naming import OPERATORS
+from lab.process.home import witness_path
 from lab.topology.san import SAN, witness_lun
 from lab.topology.topology import Topology
 from protocol.tokens import TOKEN_VARIABLE

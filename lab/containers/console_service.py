@@ -12,6 +12,7 @@ from typing import NoReturn
 from cli.docker_commands import FOLDER_VARIABLE
 from cli.errors import CliError
 from cli.io.runner import run
+from lab.common.errors import LabError
 from lab.containers import console_socket
 from lab.containers.addressing import STATE
 from lab.containers.bootstrap import form_once
@@ -19,7 +20,6 @@ from lab.containers.complete_file import TOPOLOGY_VARIABLE
 from lab.containers.compose_file import CONSOLE
 from lab.containers.guests import keep_running, start_switch
 from lab.containers.shared_folder import FOLDER, prepared_lab
-from lab.errors import LabError
 from lab.topology.topology import load_topology, parse_topology
 from protocol.io import short_log
 from protocol.tokens import TOKEN_VARIABLE

@@ -12,9 +12,9 @@ from typing import Any
 
 from cli.io.client import Client
 from hvlab._paths import child_environment
+from lab.common.errors import LabError
+from lab.common.polling import until
 from lab.containers.docker import container, network, run_command
-from lab.errors import LabError
-from lab.polling import until
 from protocol.api.vms import Vm
 
 VM = "moving"

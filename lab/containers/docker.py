@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import IO
 
 from hvlab._paths import ROOT as ROOT
-from lab.errors import LabError
+from lab.common.errors import LabError
 from lab.process.namespaces import missing_capabilities
 
 FOLDER = ROOT / "compose"

@@ -16,6 +16,7 @@ import sys
 from collections.abc import Callable, Collection, Iterable, Mapping
 from pathlib import Path
 
+from lab.common.errors import LabError
 from lab.containers.addressing import unsupported_links
 from lab.containers.complete_file import (
     FILE_VARIABLE,
@@ -28,8 +29,7 @@ from lab.containers.compose_yaml import Document
 from lab.deploy.applied import describe_problems, read_applied, write_held_back
 from lab.deploy.cluster_remedies import eviction
 from lab.deploy.remedy import ONLY_NEW_LAB
-from lab.errors import LabError
-from lab.home import replace_file
+from lab.process.home import replace_file
 from lab.topology.changes import Change, Kind, compare, settings_of
 from lab.topology.marked_yaml import FILE_BYTES_MAX
 from lab.topology.topology import (

@@ -15,10 +15,10 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
+from lab.common.errors import LabError
 from lab.containers import image
 from lab.containers.docker import check_capabilities, is_engine_running, run_command, succeeds
-from lab.errors import LabError
-from lab.home import locked
+from lab.process.home import locked
 from lab.process.interrupts import interrupt_on_termination, uninterrupted
 from lab.process.namespaces import enter, run_in_namespace
 

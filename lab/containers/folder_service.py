@@ -14,6 +14,7 @@ from functools import partial
 from pathlib import Path
 from urllib.parse import urlsplit
 
+from lab.common.errors import LabError
 from lab.containers.addressing import STATE, build_layout
 from lab.containers.complete_file import supervised_commands
 from lab.containers.compose_file import SECRET_FOLDER, WITNESS, witness_folder
@@ -31,10 +32,9 @@ from lab.deploy import in_use
 from lab.deploy.applied import replace_topology
 from lab.deploy.clock_control import create_clock
 from lab.deploy.tokens import secret_path
-from lab.errors import LabError
 from lab.faults.healing import discard_faults
-from lab.home import NEVER_STARTED, write_record
 from lab.net.fabric.layout import SUPERVISED
+from lab.process.home import NEVER_STARTED, write_record
 from lab.process.procfs import Process
 from lab.topology.san import SAN
 from lab.topology.topology import Topology

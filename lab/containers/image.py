@@ -9,9 +9,9 @@ from collections.abc import Callable
 from pathlib import Path
 
 from hvlab._paths import package_files
+from lab.common.errors import LabError
 from lab.containers import debian, machine_image
 from lab.containers.docker import FOLDER, IMAGE, ROOT, check_engine, run_command, succeeds
-from lab.errors import LabError
 
 BASE_IMAGE = "python:3.13-slim"
 """The Dockerfile's default base image."""

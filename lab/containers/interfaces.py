@@ -11,9 +11,9 @@ from dataclasses import replace
 from pyroute2 import IPRoute
 from pyroute2.netlink.exceptions import NetlinkError
 
+from lab.common.errors import LabError
 from lab.containers.guests import guest_networks
 from lab.containers.inbound_device import inbound_device, inbound_name
-from lab.errors import LabError
 from lab.net.fabric.layout import DEFAULT_PORTS
 from lab.net.netns import nftables, provision
 from lab.net.netns.cuts import Cut, Rule, rules

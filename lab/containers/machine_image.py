@@ -19,8 +19,8 @@ from importlib.util import cache_from_source
 from pathlib import Path
 
 from hvlab._paths import PACKAGES
+from lab.common.errors import LabError
 from lab.containers.docker import PROGRAMS_LABEL, ROOT, run_command
-from lab.errors import LabError
 
 HOME = Path("/opt/hvlab")
 """The same path as in the Dockerfile."""

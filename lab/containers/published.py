@@ -3,15 +3,15 @@
 import re
 import subprocess
 
+from lab.common.errors import LabError
+from lab.common.polling import until
 from lab.containers.compose_file import CONSOLE
 from lab.containers.docker import (
     container,
     project_objects,
     run_command,
 )
-from lab.errors import LabError
 from lab.net.fabric.layout import DEFAULT_PORTS
-from lab.polling import until
 
 TIMEOUT_S = 180.0
 POLL_INTERVAL_S = 0.25

@@ -7,7 +7,8 @@ from typing import Any, TypeVar
 
 from lab.containers import stores
 from lab.deploy.san import lun_ids, requested_portals, target_name
-from lab.home import (
+from lab.net.fabric.layout import Layout
+from lab.process.home import (
     CoordinatorRecord,
     LabRecord,
     NodeRecord,
@@ -15,7 +16,6 @@ from lab.home import (
     SanRecord,
     StoreRecord,
 )
-from lab.net.fabric.layout import Layout
 from lab.process.procfs import Process, boot_id
 from lab.topology.san import SAN
 from lab.topology.topology import Topology

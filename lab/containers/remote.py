@@ -15,14 +15,14 @@ from typing import TypeVar, cast
 
 from hvlab import __version__
 from hvlab.io.site import Site
+from lab.common.errors import LabError, StartFailed
 from lab.containers import remote_worker
 from lab.containers.compose_file import CONSOLE
 from lab.containers.docker import run_command, succeeds
 from lab.containers.remote_messages import PartialResult, Reply, decode_reply, encode
 from lab.containers.temporary_lab import TemporaryLab
-from lab.errors import LabError, StartFailed
-from lab.home import Home
 from lab.net.fabric.layout import COMPOSE, Fabric
+from lab.process.home import Home
 from lab.process.interrupts import uninterrupted
 from lab.topology.topology import Topology
 

@@ -15,7 +15,7 @@ from types import MappingProxyType
 from typing import Any
 
 from cli.errors import CliError
-from lab.errors import LabError
+from lab.common.errors import LabError
 
 RESULT_CLASSES = {
     "lab.verify.checker.evidence": ("Evidence",),

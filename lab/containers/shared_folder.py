@@ -19,9 +19,9 @@ from typing import TYPE_CHECKING, Any
 
 from cli.docker_commands import FOLDER_VARIABLE, compose_command, compose_project, process_fault
 from cli.errors import CliError, Inconclusive
-from lab.errors import LabError
-from lab.home import LabRecord, read_record
-from lab.polling import Poll
+from lab.common.errors import LabError
+from lab.common.polling import Poll
+from lab.process.home import LabRecord, read_record
 from lab.process.procfs import Process, boot_id, stat
 from protocol.io.unix_path import short_path
 

@@ -25,6 +25,8 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from lab.common.errors import LabError
+from lab.common.polling import Poll
 from lab.containers import console_socket, readiness
 from lab.containers.addressing import STATE
 from lab.containers.interfaces import Interfaces
@@ -39,11 +41,9 @@ from lab.containers.shared_folder import (
 )
 from lab.containers.wires import USER
 from lab.deploy import in_use
-from lab.errors import LabError
-from lab.home import LabRecord, locked, update_record
 from lab.net.netns import records
 from lab.net.netns.cuts import Cut
-from lab.polling import Poll
+from lab.process.home import LabRecord, locked, update_record
 from lab.process.namespaces import run_in_thread
 from lab.process.procfs import Process, is_running, stat
 from lab.process.spawn import first_line, kill, terminate

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from ipaddress import IPv4Network
 from pathlib import Path
 
+from lab.common.errors import LabError, LabRunning, TopologyError
 from lab.containers import engine, image, stores
 from lab.containers.addressing import build_layout, unsupported_links, unsupported_reason
 from lab.containers.complete_file import complete_document, prefix_variables
@@ -29,9 +30,8 @@ from lab.containers.docker import (
     run_command,
     succeeds,
 )
-from lab.errors import LabError, LabRunning, TopologyError
-from lab.home import Home
 from lab.net.fabric.layout import COMPOSE, Layout
+from lab.process.home import Home
 from lab.process.procfs import machine_memory_bytes
 from lab.topology.checks import check_machine
 from lab.topology.topology import Topology

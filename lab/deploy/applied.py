@@ -12,8 +12,8 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from lab.errors import LabError
-from lab.home import replace_file
+from lab.common.errors import LabError
+from lab.process.home import replace_file
 from protocol.json_text import parse_json
 
 if TYPE_CHECKING:  # slow to import, and `hvlab status` does without them

@@ -18,6 +18,8 @@ from cli.io.client import Client
 from cli.paths import path
 from coordinator.store.group_properties import GROUP, RESOURCE
 from coordinator.store.group_rows import CONFIGURATION, MACHINE, default_name
+from lab.common.errors import LabError
+from lab.common.polling import until
 from lab.deploy.applied import Applied, describe_problems
 from lab.deploy.cluster_remedies import find_remedy
 from lab.deploy.disk_remedies import DISK_KEYS, find_vhd, vhd_remedy
@@ -35,8 +37,6 @@ from lab.deploy.vm_remedies import (
     vm_remedy,
     while_off,
 )
-from lab.errors import LabError
-from lab.polling import until
 from lab.topology.changes import Change, Kind, Settings, compare, settings_of, with_change
 from lab.topology.roles import ROLE_KEYS
 from lab.topology.rules import rule_requests, sites_of

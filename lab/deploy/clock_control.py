@@ -7,8 +7,8 @@ from pathlib import Path
 
 from agent.io.clock import ClockPage
 from cli.errors import Inconclusive
-from lab.errors import LabError
-from lab.home import LabRecord
+from lab.common.errors import LabError
+from lab.process.home import LabRecord
 from lab.topology.constants import CLOCK_RATES
 
 

@@ -11,11 +11,11 @@ import stat
 from pathlib import Path
 
 from agent.storage.vhd.io.files import allocated_ranges
+from lab.common.errors import LabError
 from lab.deploy.launch import Programs
 from lab.deploy.supervisor import start_lab
-from lab.errors import LabError
-from lab.home import Home, LabRecord
 from lab.net.fabric.layout import Fabric
+from lab.process.home import Home, LabRecord
 from lab.topology.topology import Topology, dump_topology
 from protocol.io.breakpoints import FOLDER as BREAKPOINTS
 

@@ -8,8 +8,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from lab.errors import LabError
-from lab.polling import Poll
+from lab.common.errors import LabError
+from lab.common.polling import Poll
 from lab.process.procfs import Process, is_running
 
 SYSTEM_FOLDERS = "/usr/local/bin:/usr/bin:/bin:/usr/sbin:/sbin"

@@ -4,6 +4,7 @@ import contextlib
 from collections.abc import AsyncIterator, Callable
 
 from cli.io.client import Client
+from lab.common.errors import LabError, UnknownFabric
 from lab.deploy import in_use
 from lab.deploy.capacity import find_overload
 from lab.deploy.fabrics import FABRICS
@@ -12,9 +13,8 @@ from lab.deploy.leaders import leading_api
 from lab.deploy.provisioning import Note, Provisioner
 from lab.deploy.settling import until_new_lab_settled
 from lab.deploy.supervisor import start_lab, stop_lab
-from lab.errors import LabError, UnknownFabric
-from lab.home import PROVISIONING, Home, LabRecord, find_record, locked
 from lab.net.fabric.layout import COMPOSE
+from lab.process.home import PROVISIONING, Home, LabRecord, find_record, locked
 from lab.process.interrupts import uninterrupted
 from lab.process.procfs import machine_memory_bytes
 from lab.topology.checks import check_machine

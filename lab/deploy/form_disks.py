@@ -8,8 +8,8 @@ from typing import Any
 from cli.errors import RequestRefused
 from cli.io.client import Client
 from cli.paths import path
-from lab.errors import LabError
-from lab.polling import Poll
+from lab.common.errors import LabError
+from lab.common.polling import Poll
 from lab.topology.topology import Topology
 
 TIMEOUT_S = 30.0

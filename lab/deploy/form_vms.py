@@ -13,10 +13,10 @@ from cli.errors import BadContainerImage, Inconclusive
 from cli.io.client import Client
 from cli.paths import path
 from coordinator.store.group_rows import CONFIGURATION, MACHINE, default_name
+from lab.common.errors import LabError
+from lab.common.polling import Poll, until
 from lab.deploy.form_disks import with_retry
 from lab.deploy.program_sources import read_files
-from lab.errors import LabError
-from lab.polling import Poll, until
 from lab.topology.memory import (
     offline_vms_hold_memory,
     overcommitted_nodes,

@@ -13,7 +13,7 @@ from pathlib import Path
 from cli.io.runner import run
 from hvlab._paths import child_environment
 from lab.deploy.reaper import reap_orphans
-from lab.home import Home
+from lab.process.home import Home
 
 
 @contextlib.contextmanager

@@ -12,9 +12,9 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from lab.errors import StartFailed
-from lab.home import PROVISIONING, witness_path
-from lab.polling import Poll
+from lab.common.errors import StartFailed
+from lab.common.polling import Poll
+from lab.process.home import PROVISIONING, witness_path
 
 if TYPE_CHECKING:
     from lab.topology.topology import Topology

@@ -12,14 +12,18 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from lab.common.errors import StartFailed
 from lab.deploy import etcd, vm_switch
 from lab.deploy import san as san_launching
 from lab.deploy.clock_control import create_clock
 from lab.deploy.links import Shaping, network_links
 from lab.deploy.relay import relay_argv, relay_record
 from lab.deploy.tokens import ensure_cluster_secret, secret_path, token_options
-from lab.errors import StartFailed
-from lab.home import (
+from lab.net.fabric.layout import Layout, VmNetwork
+from lab.net.relay import plan as relay_plan
+from lab.net.relay.plan import RELAY
+from lab.net.vmswitch.config import GuestNetwork, write_networks
+from lab.process.home import (
     CoordinatorRecord,
     LabRecord,
     NodeRecord,
@@ -29,10 +33,6 @@ from lab.home import (
     update_record,
     write_record,
 )
-from lab.net.fabric.layout import Layout, VmNetwork
-from lab.net.relay import plan as relay_plan
-from lab.net.relay.plan import RELAY
-from lab.net.vmswitch.config import GuestNetwork, write_networks
 from lab.process.procfs import boot_id
 from lab.process.spawn import SpawnedProcess, kill, spawn, wait_until_ready
 from lab.topology.checks import ETCD_MEMBERS

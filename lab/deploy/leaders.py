@@ -5,9 +5,9 @@ import contextlib
 
 from cli.errors import CliError
 from cli.io.client import Client
-from lab.errors import LabError
-from lab.home import CoordinatorRecord, LabRecord
-from lab.polling import Poll
+from lab.common.errors import LabError
+from lab.common.polling import Poll
+from lab.process.home import CoordinatorRecord, LabRecord
 from lab.process.procfs import is_running
 
 REQUEST_TIMEOUT_S = 1.0

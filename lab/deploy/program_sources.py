@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from cli.io.client import Client
-from lab.errors import TopologyError
+from lab.common.errors import TopologyError
 from lab.topology.changes import Change
 from lab.topology.topology import Topology
 from protocol.errors import Refused

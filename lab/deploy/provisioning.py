@@ -15,11 +15,11 @@ from typing import Any
 from cli.errors import NoLinuxImage, RequestRefused
 from cli.io.client import Client
 from cli.paths import path
+from lab.common.errors import LabError
+from lab.common.polling import Poll, until
 from lab.deploy.form_disks import add_disks, with_retry
 from lab.deploy.form_vms import ONLINE_TIMEOUT_S, Journal, create_vhds, create_vms
-from lab.errors import LabError
-from lab.home import witness_path
-from lab.polling import Poll, until
+from lab.process.home import witness_path
 from lab.topology.effects import quorum_mode, unused_keys
 from lab.topology.rules import rule_requests, sites_of
 from lab.topology.san import witness_lun

@@ -11,10 +11,10 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from cli.io.runner import run
+from lab.common.errors import LabError
 from lab.deploy.fabrics import FABRICS
 from lab.deploy.supervisor import stop_lab
-from lab.errors import LabError
-from lab.home import Home, find_record, locked
+from lab.process.home import Home, find_record, locked
 from lab.process.interrupts import uninterrupted
 
 KEEP = ":keep"

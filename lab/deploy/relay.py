@@ -5,9 +5,9 @@ import json
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 
-from lab.home import LabRecord, RelayRecord
 from lab.net.fabric.layout import VmNetwork
 from lab.net.relay.plan import RELAY
+from lab.process.home import LabRecord, RelayRecord
 from lab.process.spawn import SpawnedProcess
 
 

@@ -12,8 +12,8 @@ from agent.membership.restart_wait import evicted_record
 from coordinator.store.io import sqlite_backup
 from coordinator.store.io.sqlite import STORE
 from coordinator.store.io.sqlite_check import StoreInfo, check_store
-from lab.errors import LabError
-from lab.home import LabRecord, unused_name
+from lab.common.errors import LabError
+from lab.process.home import LabRecord, unused_name
 from protocol.errors import Refused
 
 

@@ -5,9 +5,9 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-from lab.errors import StartFailed
-from lab.home import SanRecord
+from lab.common.errors import StartFailed
 from lab.net.fabric.layout import Layout
+from lab.process.home import SanRecord
 from lab.topology.san import SAN
 from lab.topology.topology import Topology
 

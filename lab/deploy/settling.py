@@ -19,8 +19,8 @@ from cli.settled import (
     unanswered,
     wait_until_settled,
 )
-from lab.home import LabRecord
-from lab.polling import backoff_s
+from lab.common.polling import backoff_s
+from lab.process.home import LabRecord
 
 Note = Callable[[str], None]
 

@@ -13,14 +13,17 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from lab.common.errors import LabError, StartFailed
+from lab.common.polling import Poll
 from lab.deploy import in_use
 from lab.deploy.clock_control import create_clock, open_clock
 from lab.deploy.console_record import running_console
 from lab.deploy.etcd import until_healthy
 from lab.deploy.fabrics import FABRICS
 from lab.deploy.winrm import restart_endpoint, start_endpoints
-from lab.errors import LabError, StartFailed
-from lab.home import (
+from lab.net.fabric.layout import COMPOSE, Fabric
+from lab.net.vmswitch.config import running_switch
+from lab.process.home import (
     CoordinatorRecord,
     Home,
     LabRecord,
@@ -34,9 +37,6 @@ from lab.home import (
     locked,
     update_record,
 )
-from lab.net.fabric.layout import COMPOSE, Fabric
-from lab.net.vmswitch.config import running_switch
-from lab.polling import Poll
 from lab.process.interrupts import uninterrupted
 from lab.process.namespaces import list_namespaces
 from lab.process.procfs import (

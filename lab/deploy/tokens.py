@@ -6,7 +6,7 @@ import secrets
 import tempfile
 from pathlib import Path
 
-from lab.errors import LabError
+from lab.common.errors import LabError
 from protocol.auth.io.secret_file import create_secret_file
 
 TOKEN_BYTES = 32

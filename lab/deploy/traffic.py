@@ -5,13 +5,13 @@ from collections.abc import Iterator
 from dataclasses import asdict
 
 from cli.errors import CliError
+from lab.common.errors import LabError
 from lab.containers.shared_folder import ContainerStopped, ask_supervisor
-from lab.errors import LabError
-from lab.home import LabRecord
 from lab.net.fabric.layout import SUPERVISED
 from lab.net.netns.cuts import describe_cut
 from lab.net.netns.records import cuts
 from lab.net.traffic import ClassTraffic, container_traffic, read_class_traffic, totals_by_class
+from lab.process.home import LabRecord
 from protocol.links import NO_LOCAL_LAB, Traffic
 
 

@@ -8,9 +8,9 @@ from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
 
 from cli.pwsh.io.install import NoPowerShell, require_pwsh
+from lab.common.errors import LabError, StartFailed
 from lab.deploy.tokens import create_secret
-from lab.errors import LabError, StartFailed
-from lab.home import WINRM_HOST, EndpointRecord, Home, LabRecord, update_record
+from lab.process.home import WINRM_HOST, EndpointRecord, Home, LabRecord, update_record
 from lab.process.procfs import is_running
 from lab.process.spawn import SpawnedProcess, kill, spawn, terminate, wait_until_ready
 

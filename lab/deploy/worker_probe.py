@@ -15,7 +15,7 @@ from typing import Self, TypeVar
 from agent.io.clock import ClockPage
 from agent.vm.io.control_block import ControlBlock, WorkerState
 from lab.deploy.clock_control import open_clock
-from lab.home import LabRecord
+from lab.process.home import LabRecord
 from lab.process.procfs import (
     TICKS_PER_S,
     Process,

@@ -12,7 +12,8 @@ from collections.abc import AsyncIterator, Callable, Collection, Sequence
 from functools import partial
 
 from cli.errors import Inconclusive
-from lab.errors import LabError
+from lab.common.errors import LabError
+from lab.common.polling import Poll
 from lab.faults import healing
 from lab.faults.effects import BlockedFile, Effect, Killed, Paused
 from lab.faults.fabric_ops import operations_for
@@ -21,8 +22,7 @@ from lab.faults.interface import Fault
 from lab.faults.listing import ListedFault, Listing, Options
 from lab.faults.observing import LOCAL_KINDS, SAN_KINDS, local_effects, san_effects
 from lab.faults.scope import HealScope
-from lab.home import FAULT_LIST, LabRecord, find_record, locked
-from lab.polling import Poll
+from lab.process.home import FAULT_LIST, LabRecord, find_record, locked
 from lab.process.procfs import Process, boot_id, is_running, stat
 from lab.topology.constants import SAN
 from protocol.io.clock import boottime, wall_offset_s

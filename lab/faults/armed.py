@@ -13,7 +13,8 @@ from collections.abc import AsyncIterator, Mapping
 
 from cli.errors import CliError, Inconclusive, UsageError
 from cli.io.client import Client
-from lab.errors import LabError, UnknownNode
+from lab.common.errors import LabError, UnknownNode
+from lab.common.polling import Poll
 from lab.faults.active import ActiveFaults
 from lab.faults.api_clients import Cancel
 from lab.faults.breakpoints import CALL, Hit, Reply
@@ -29,9 +30,8 @@ from lab.faults.roles import ROLES, is_role, resolve_targets
 from lab.faults.triggers import STEPS, Matches, Trigger, on_trigger
 from lab.faults.vm_targets import VM_ALTERNATIVES, fetch_linux_vms, refuse_vm
 from lab.faults.wires.faults import check_has_links
-from lab.home import LabRecord, read_record
 from lab.net.fabric.layout import SUPERVISED
-from lab.polling import Poll
+from lab.process.home import LabRecord, read_record
 from protocol.io.clock import boottime
 from protocol.naming import resolve
 from protocol.units import plural

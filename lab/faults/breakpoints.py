@@ -16,7 +16,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mappin
 from pathlib import Path
 from typing import Any
 
-from lab.home import LabRecord
+from lab.process.home import LabRecord
 from protocol.io.breakpoints import FOLDER
 from protocol.io.unix_server import start_unix_server
 

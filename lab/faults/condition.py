@@ -3,7 +3,7 @@
 from lab.faults.active import ActiveFaults
 from lab.faults.network import CutNetwork
 from lab.faults.storage import WitnessDown
-from lab.home import LabRecord
+from lab.process.home import LabRecord
 from lab.topology.topology import Topology
 
 

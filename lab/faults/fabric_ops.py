@@ -4,8 +4,8 @@ from collections.abc import Mapping
 
 from lab.containers import shared_folder
 from lab.faults import process_ops
-from lab.home import LabRecord
 from lab.net.fabric.layout import SUPERVISED
+from lab.process.home import LabRecord
 
 
 def operations_for(record: LabRecord) -> Mapping[str, process_ops.ProcessOperation]:

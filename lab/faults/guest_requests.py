@@ -7,9 +7,9 @@ from dataclasses import dataclass, replace
 from agent.vm.qemu.io.request_file import read_requests, write_requests
 from agent.vm.qemu.requests import GuestRequest, LabRequests
 from cli.errors import Inconclusive
+from lab.common.polling import Poll
 from lab.faults.effects import ClockShift, Effect, GuestEffect, GuestFrozen, ProgramKilled
-from lab.home import LabRecord
-from lab.polling import Poll
+from lab.process.home import LabRecord
 from lab.process.procfs import stat
 from protocol.io.clock import boottime
 

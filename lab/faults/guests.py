@@ -6,8 +6,8 @@ from dataclasses import dataclass, field
 from typing import ClassVar
 
 from cli.errors import Inconclusive, UsageError
+from lab.common.errors import LabError
 from lab.deploy.settling import api_of
-from lab.errors import LabError
 from lab.faults.effects import ClockShift, Effect, GuestEffect, GuestFrozen, ProgramKilled
 from lab.faults.guest_requests import (
     Answer,

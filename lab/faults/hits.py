@@ -9,11 +9,11 @@ import contextlib
 from collections.abc import Collection
 
 from cli.errors import CliError
-from lab.errors import LabError
+from lab.common.errors import LabError
 from lab.faults.effects import BlockedFile, Effect, SanDelay, SanPathCut, WitnessOffline
 from lab.faults.observing import ask_san
-from lab.home import LabRecord
 from lab.net.netns.cuts import Cut, host_cuts
+from lab.process.home import LabRecord
 from lab.process.procfs import is_running
 
 

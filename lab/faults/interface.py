@@ -8,10 +8,10 @@ from dataclasses import dataclass, field
 from typing import ClassVar, Protocol
 
 from cli.errors import Inconclusive
+from lab.common.polling import Poll
 from lab.faults.effects import Effect
 from lab.faults.listing import ListedFault, Listing
-from lab.home import LabRecord
-from lab.polling import Poll
+from lab.process.home import LabRecord
 
 VERIFY_TIMEOUT_S = 5.0
 POLL_INTERVAL_S = 0.05

@@ -10,11 +10,11 @@ from functools import partial
 from typing import Literal
 
 from console.live.faults import TargetKind as Menu
-from lab.errors import LabError
+from lab.common.errors import LabError
 from lab.faults import api_clients, clocks, guests, impact, network, operations, programs, storage
 from lab.faults.impact import Impact
 from lab.faults.interface import Fault
-from lab.home import LabRecord
+from lab.process.home import LabRecord
 from lab.topology.constants import CLOCK_RATES
 from lab.topology.san import SAN
 

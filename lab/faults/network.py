@@ -8,15 +8,15 @@ from dataclasses import dataclass, field
 from functools import cached_property
 
 from cli.errors import Inconclusive, UsageError
-from lab.errors import LabError
+from lab.common.errors import LabError
 from lab.faults.effects import Effect
 from lab.faults.interface import Fault, FaultList
 from lab.faults.storage import CutSan
 from lab.faults.vm_targets import fetch_linux_vms
 from lab.faults.wires import faults as network_faults
-from lab.home import LabRecord
 from lab.net.netns import records
 from lab.net.netns.cuts import Cut, VmCut
+from lab.process.home import LabRecord
 from lab.topology.marked_yaml import did_you_mean
 from protocol.api.vms import Vm
 from protocol.naming import resolve

@@ -5,12 +5,12 @@ from collections.abc import Iterator
 from typing import Any
 
 from cli.errors import CliError
-from lab.errors import LabError
+from lab.common.errors import LabError
 from lab.faults import san_admin, witness_folders
 from lab.faults.effects import Effect, Killed, Paused, SanDelay, SanPathCut, WitnessOffline
-from lab.home import LabRecord, ProgramRecord
 from lab.net.netns import records
 from lab.net.netns.cuts import Cut, VmCut
+from lab.process.home import LabRecord, ProgramRecord
 from lab.process.procfs import is_frozen, is_running, stat
 
 LOCAL_KINDS = (Killed, Paused, Cut, VmCut, WitnessOffline)

@@ -10,7 +10,7 @@ from agent.vm.io.staging import PREFIX as STAGING_PREFIX
 from cli.errors import Inconclusive, UsageError
 from lab.faults.breakpoints import BOOT, CALL, Hit, Reply, listening
 from lab.faults.interface import Fault, wait_for_effect
-from lab.home import read_record
+from lab.process.home import read_record
 from lab.process.procfs import is_running
 from lab.topology.marked_yaml import did_you_mean
 from protocol.io.breakpoints import JOB, JobKind

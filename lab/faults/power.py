@@ -12,11 +12,11 @@ from cli.io.client import Client
 from cli.paths import path
 from cli.results import describe_given_up, loss_error, read_given_up
 from cli.session import Data
-from lab.errors import LabError
+from lab.common.errors import LabError
+from lab.common.polling import Poll, until
 from lab.faults.breakpoints import BOOT
 from lab.faults.fabric_ops import operations_for
-from lab.home import LabRecord
-from lab.polling import Poll, until
+from lab.process.home import LabRecord
 from protocol.api.quorum import have_votes_settled
 from protocol.error_codes import ErrorCode
 from protocol.io.breakpoints import FOLDER, report_hit

@@ -4,6 +4,8 @@ import signal
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 
 from cli.errors import Inconclusive
+from lab.common.errors import LabError
+from lab.common.polling import Poll
 from lab.deploy.leaders import wait_for_leader
 from lab.deploy.supervisor import (
     COORDINATOR,
@@ -17,9 +19,7 @@ from lab.deploy.supervisor import (
     restart_store,
     signal_node,
 )
-from lab.errors import LabError
-from lab.home import CoordinatorRecord, LabRecord, NodeRecord, SanRecord, StoreRecord
-from lab.polling import Poll
+from lab.process.home import CoordinatorRecord, LabRecord, NodeRecord, SanRecord, StoreRecord
 from lab.process.procfs import Process, command_name, stat
 from lab.process.procfs import send_signal as send
 from lab.topology.constants import SAN

@@ -3,7 +3,7 @@
 from lab.deploy.settling import Note, api_of, until_settled
 from lab.faults.active import ActiveFaults
 from lab.faults.effects import Killed
-from lab.home import LabRecord, find_record
+from lab.process.home import LabRecord, find_record
 
 STORAGE_WAIT_S = 30.0
 """How long the nodes get to find that the witness and the volumes are reachable again."""

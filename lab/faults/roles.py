@@ -5,10 +5,10 @@ from collections import Counter
 
 from cli.io.client import Client
 from cli.paths import path
+from lab.common.errors import LabError
 from lab.deploy.leaders import wait_for_leader
-from lab.errors import LabError
 from lab.faults.api_clients import fetch_open_attempt
-from lab.home import LabRecord
+from lab.process.home import LabRecord
 from lab.topology.marked_yaml import did_you_mean
 
 ROLES = {

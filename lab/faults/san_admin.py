@@ -6,9 +6,9 @@ from pathlib import Path
 from typing import Any
 
 from cli.errors import Inconclusive
-from lab.errors import LabError
-from lab.home import LabRecord
-from lab.polling import Poll
+from lab.common.errors import LabError
+from lab.common.polling import Poll
+from lab.process.home import LabRecord
 from protocol.io.unix_path import short_path
 from protocol.units import plural
 

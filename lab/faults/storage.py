@@ -4,12 +4,12 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from cli.errors import Inconclusive
-from lab.errors import LabError
+from lab.common.errors import LabError
 from lab.faults import process_ops, san_admin, witness_folders
 from lab.faults.effects import BlockedFile, Effect, SanDelay, SanPathCut, WitnessOffline
 from lab.faults.interface import Fault
 from lab.faults.programs import Pause
-from lab.home import LabRecord
+from lab.process.home import LabRecord
 from lab.process.procfs import is_running
 from lab.topology.constants import SAN
 from lab.topology.san import witness_lun

@@ -9,7 +9,7 @@ from pathlib import PureWindowsPath
 from cli.errors import UsageError
 from lab.faults.breakpoints import CALL, RETURN, Handler, Hit, Reply, listening
 from lab.faults.script_names import GENERATED, has_random_name
-from lab.home import LabRecord
+from lab.process.home import LabRecord
 from protocol.names import STEPS_BY_NAME, Step
 from protocol.naming import same_name
 

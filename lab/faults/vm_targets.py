@@ -4,9 +4,9 @@ import asyncio
 from collections.abc import Collection, Sequence
 
 from cli.errors import CliError
+from lab.common.errors import LabError, UnknownNode
 from lab.deploy.settling import api_of
-from lab.errors import LabError, UnknownNode
-from lab.home import LabRecord
+from lab.process.home import LabRecord
 from lab.topology.constants import SAN
 from lab.topology.marked_yaml import did_you_mean
 from protocol.api.vms import Vm

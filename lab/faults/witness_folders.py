@@ -5,8 +5,8 @@ The names on disk are the whole state, so any command can see and heal the fault
 
 from pathlib import Path
 
-from lab.errors import LabError
-from lab.home import unused_name, witness_path
+from lab.common.errors import LabError
+from lab.process.home import unused_name, witness_path
 
 _OFFLINE_NAMES = ((".", " is away"), ("", " that is down"))
 """Prefix and suffix of an offline folder. The second is from scenarios of earlier versions."""

@@ -10,7 +10,7 @@ import os
 import sys
 from pathlib import Path
 
-from lab.errors import LabError
+from lab.common.errors import LabError
 from lab.hosts.control import ONLY_ETCD_OPTION, READY
 from lab.hosts.supervisor import supervise
 

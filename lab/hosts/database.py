@@ -14,10 +14,10 @@ from coordinator.store.io import etcd_backup, sqlite_backup
 from coordinator.store.io.etcd import EtcdStore, default_prefix
 from coordinator.store.io.sqlite_check import StoreInfo
 from coordinator.store.rows import CLUSTER, VIEW
-from lab.errors import LabError
-from lab.home import unused_name
+from lab.common.errors import LabError
+from lab.common.polling import Poll, until
 from lab.hosts.manifest import STATE, Manifest, Program
-from lab.polling import Poll, until
+from lab.process.home import unused_name
 from protocol.errors import StoreError
 
 ETCD_TIMEOUT_S = 15.0

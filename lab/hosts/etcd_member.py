@@ -13,11 +13,11 @@ from aiohttp import web
 from coordinator.store.etcd_health import ListedMember
 from coordinator.store.io.etcd_gateway import Credentials, Gateway, to_base64
 from coordinator.store.io.etcd_members import list_members, parse_member
-from lab.errors import LabError
+from lab.common.errors import LabError
+from lab.common.polling import Poll
 from lab.hosts import empty_member
 from lab.hosts.empty_member import Bootstrap, DataLost, Join, Wait
 from lab.hosts.manifest import CA, CERTIFICATE, ETCD_CLIENT_PORT, KEY, Program
-from lab.polling import Poll
 from protocol.errors import StoreError, StoreIndefinite
 from protocol.io.local_addresses import (
     listening_socket,

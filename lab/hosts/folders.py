@@ -14,8 +14,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from coordinator.access import node_token
+from lab.common.errors import LabError
 from lab.deploy.tokens import TOKEN_BYTES
-from lab.errors import LabError
 from lab.hosts import certificates, command_lines
 from lab.hosts import manifest as files
 from lab.hosts.command_lines import EtcdAccess

@@ -5,7 +5,7 @@ import json
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
-from lab.errors import LabError
+from lab.common.errors import LabError
 from protocol.io.text_file import read_text_file
 from protocol.json_text import parse_json
 from protocol.units import MIB

@@ -17,9 +17,9 @@ from cli.errors import CliError, RequestRefused, UsageError
 from cli.io.client import Client
 from cli.io.http import Http
 from cli.paths import path
-from lab.errors import LabError
+from lab.common.errors import LabError
+from lab.common.polling import Poll, until
 from lab.hosts.manifest import CA, NODE_TOKEN, STATE, TOKEN, Manifest
-from lab.polling import Poll, until
 from protocol.error_codes import ErrorCode
 from protocol.io.text_file import read_text_file
 from protocol.io.tls import client_context

@@ -4,8 +4,8 @@ from pathlib import Path
 
 from coordinator.store.io.etcd import COORDINATOR_KEYS, INSTANCE_ID
 from coordinator.store.io.sqlite import STORE
+from lab.common.errors import LabError
 from lab.deploy import in_use
-from lab.errors import LabError
 from lab.hosts.database import open_etcd
 from lab.hosts.etcd_member import EtcdMember
 from lab.hosts.folders import write_private

@@ -22,14 +22,14 @@ import psutil
 from cli.errors import CliError
 from coordinator.history.io.log_rotator import rotating
 from hvlab._paths import child_environment
+from lab.common.errors import LabError
+from lab.common.polling import Poll
 from lab.deploy import in_use
 from lab.deploy.etcd import find_executable
-from lab.errors import LabError
 from lab.hosts.empty_member import Wait
 from lab.hosts.etcd_member import EtcdMember, without_listeners
 from lab.hosts.manifest import LOGS, STATE, Manifest, Program, read_manifest
 from lab.hosts.node_service import NodeService, Report
-from lab.polling import Poll
 from protocol.io.local_addresses import (
     is_absent,
     listening_socket,

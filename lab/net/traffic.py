@@ -4,12 +4,12 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 
-from lab.errors import LabError
-from lab.home import Home, LabRecord
+from lab.common.errors import LabError
 from lab.net.fabric.layout import DEFAULT_PORTS
 from lab.net.netns import records
 from lab.net.netns.plan import plan
 from lab.net.relay.client import request_relay
+from lab.process.home import Home, LabRecord
 from lab.process.namespaces import run_in_namespace
 from lab.topology.networks import CLASSES
 from lab.topology.topology import load_topology

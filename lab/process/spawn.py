@@ -13,7 +13,7 @@ from typing import IO, Any
 
 from hvlab._paths import ROOT, child_environment
 from hvlab.io.fork_server import try_fork
-from lab.errors import LabError, StartFailed
+from lab.common.errors import LabError, StartFailed
 from lab.process import namespaces
 from lab.process.procfs import Process, descendants, is_running, send_signal, stat
 

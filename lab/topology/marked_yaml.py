@@ -6,7 +6,7 @@ from typing import Any
 
 import yaml
 
-from lab.errors import TopologyError
+from lab.common.errors import TopologyError
 from protocol.suggestions import closest_match
 
 KeyPath = tuple[str | int, ...]

@@ -17,7 +17,7 @@ from coordinator.io.api.setting_fields import topology_field, with_settings
 from coordinator.vms.checkpoints.io.schemas import CheckpointName
 from coordinator.vms.io.creation_schemas import CommandLine, Environment, Ports
 from hvlab._paths import ACCELERATOR_VARIABLE, ROOT
-from lab.errors import TopologyError
+from lab.common.errors import TopologyError
 from lab.topology.checks import check
 from lab.topology.condition import Condition, Difference
 from lab.topology.hosts import Host

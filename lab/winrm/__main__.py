@@ -28,7 +28,7 @@ def main() -> int:
     start_reaper(*(() if args.ready_fd is None else (args.ready_fd,)))
     # Imported after the fork, which keeps the reaper small.
     from cli.errors import CliError
-    from lab.errors import LabError
+    from lab.common.errors import LabError
     from lab.winrm.io.program import run
 
     logging.basicConfig(format="%(asctime)s %(levelname)s %(message)s")

@@ -4,8 +4,8 @@ import base64
 import hmac
 from collections.abc import Collection, Iterable
 
-from lab.home import WINRM_USER
 from lab.net.netns.cuts import Cut
+from lab.process.home import WINRM_USER
 from lab.topology.topology import Topology
 
 WINRM_PORT = 5985

@@ -44,8 +44,7 @@ from lab.bench.experiment.testbed import NotAvailable
 from lab.bench.linux.clients import GuestLost
 from lab.commands.program import program
 from lab.commands.traces import BadTrace
-from lab.containers.shared_folder import ContainerStopped
-from lab.errors import (
+from lab.common.errors import (
     LabError,
     LabExists,
     LabRunning,
@@ -56,6 +55,7 @@ from lab.errors import (
     UnknownFabric,
     UnknownNode,
 )
+from lab.containers.shared_folder import ContainerStopped
 from lab.faults.catalog import CATALOG
 from lab.topology.importing.collected import Cluster as CollectedCluster
 from lab.topology.topology import builtin_names, topology_schema

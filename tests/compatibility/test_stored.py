@@ -26,7 +26,7 @@ from coordinator.store import database
 from coordinator.store.cache import StoreCache
 from coordinator.store.io.sqlite_check import check_store
 from lab.faults.listing import Listing
-from lab.home import read_record as read_lab
+from lab.process.home import read_record as read_lab
 from lab.topology.importing.cluster import import_cluster
 from lab.topology.importing.collected import load_collected
 from lab.topology.topology import load_topology

@@ -10,6 +10,7 @@ from pathlib import Path
 from cli.errors import Interrupted
 from cli.io import runner
 from hvlab._paths import child_environment
+from lab.common.errors import LabError
 from lab.containers import debian, engine, image
 from lab.containers.complete_file import PULL_POLICY_VARIABLE
 from lab.containers.docker import (
@@ -24,7 +25,6 @@ from lab.containers.docker import (
     succeeds,
 )
 from lab.containers.engine import Engine
-from lab.errors import LabError
 from lab.net.fabric.layout import COMPOSE
 from lab.process.interrupts import uninterrupted
 from tests.compose import toolchain

@@ -13,6 +13,8 @@ from pathlib import Path
 
 from cli.io.client import Client
 from hvlab._paths import child_environment
+from lab.common.errors import LabError
+from lab.common.polling import until
 from lab.containers.demo import hvlab, run_demo
 from lab.containers.docker import (
     IMAGE,
@@ -22,8 +24,6 @@ from lab.containers.docker import (
     topology_path,
 )
 from lab.containers.published import api_urls, console_url
-from lab.errors import LabError
-from lab.polling import until
 from lab.topology.topology import load_topology
 from protocol.tokens import TOKEN_VARIABLE
 from tests.compose import clients

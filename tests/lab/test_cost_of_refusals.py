@@ -12,7 +12,7 @@ import pytest
 
 from coordinator.resources.io.schemas import SettingsBody
 from lab.bench.experiment.design import load_experiment
-from lab.errors import TopologyError
+from lab.common.errors import TopologyError
 from lab.topology.importing.cluster import import_cluster
 from lab.topology.importing.collected import Cluster
 from lab.topology.importing.naming import Namespace, host_name

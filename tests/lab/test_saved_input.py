@@ -4,7 +4,7 @@ import pytest
 
 from cli.errors import UsageError
 from coordinator.vms.io.creation_schemas import CreateBody
-from lab.errors import LabError, TopologyError
+from lab.common.errors import LabError, TopologyError
 from lab.topology.topology import load_topology, parse_topology
 from lab.verify.checker.record import InvalidRecord, read_record
 from lab.verify.scenarios.execution import load_script

@@ -6,7 +6,7 @@ import pytest
 
 from lab.deploy.reaper import Reaper, disown, reap_orphans
 from lab.deploy.supervisor import stop_lab
-from lab.home import Home, write_record
+from lab.process.home import Home, write_record
 from lab.process.procfs import is_running
 from tests.support.lab.home import put
 

@@ -7,7 +7,7 @@ import math
 from typing import Any
 from urllib.parse import urlsplit
 
-from lab.home import LabRecord
+from lab.process.home import LabRecord
 from lab.process.procfs import is_running, machine_memory_bytes
 from protocol.names import PAGE_BYTES
 from tests.live.cli import Cli

@@ -14,8 +14,8 @@ from cli.errors import EXIT_OK, CliError
 from cli.io.runner import LiveRunner, invoke
 from lab.commands.labs import find_api, find_not_applied
 from lab.commands.program import program
-from lab.errors import LabError
-from lab.home import Home
+from lab.common.errors import LabError
+from lab.process.home import Home
 from tests.support.environment import without_settings
 from tests.support.forked_commands import run_hvlab
 

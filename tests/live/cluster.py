@@ -4,11 +4,11 @@ import contextlib
 from collections.abc import AsyncIterator
 from pathlib import Path
 
-from lab.cluster import Cluster, Data, make_topology, running_cluster
+from lab.common.errors import LabError
+from lab.common.polling import INTERVAL_S, until
+from lab.deploy.cluster import Cluster, Data, make_topology, running_cluster
 from lab.deploy.launch import Programs
-from lab.errors import LabError
-from lab.home import Home
-from lab.polling import INTERVAL_S, until
+from lab.process.home import Home
 
 DELAY_S = 0.25
 THRESHOLD = 5

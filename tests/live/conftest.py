@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from lab.home import Home
 from lab.net.netns import records
+from lab.process.home import Home
 from tests.live.bad_input_lab import TOPOLOGY, BadInputLab
 
 

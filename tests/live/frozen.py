@@ -9,9 +9,9 @@ import numpy as np
 
 from agent.guests import PAGE_WORDS, Pages
 from agent.vm.io.control_block import WorkerState
-from lab.cluster import Cluster
+from lab.common.polling import until
+from lab.deploy.cluster import Cluster
 from lab.deploy.worker_probe import WorkerProbe, workers
-from lab.polling import until
 from lab.process.procfs import is_running, send_signal
 
 

@@ -7,12 +7,12 @@ from dataclasses import dataclass
 
 from cli.errors import CliError, RequestRefused
 from cli.io.client import Client
-from lab.cluster import Cluster
+from lab.common.polling import until
 from lab.deploy import worker_probe
+from lab.deploy.cluster import Cluster
 from lab.faults import process_ops
-from lab.home import read_record
 from lab.net.clients.ssh import wait_for_ssh
-from lab.polling import until
+from lab.process.home import read_record
 from lab.process.procfs import Process, command_name, descendants, is_running, send_signal, stat
 from protocol.names import Hold
 from tests.live.cluster import wait_copying

@@ -10,7 +10,7 @@ from pypsrp.powershell import PowerShell, RunspacePool
 from pypsrp.wsman import WSMan
 
 from hvlab import Lab
-from lab.home import Home
+from lab.process.home import Home
 
 WAIT_TIMEOUT_S = 60
 

@@ -9,9 +9,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from lab.home import Home
 from lab.net.fabric.layout import Layout
 from lab.net.netns.fabric import NetnsFabric
+from lab.process.home import Home
 from lab.process.namespaces import missing_capabilities, run_in_namespace
 from lab.topology.topology import Topology, parse_topology
 

@@ -18,10 +18,10 @@ import aiohttp
 
 from cli.errors import CliError, Inconclusive
 from coordinator.__main__ import LOG_SIZE_VARIABLE
-from lab.cluster import make_topology, running_cluster
-from lab.errors import LabError
-from lab.home import Home
-from lab.polling import Poll
+from lab.common.errors import LabError
+from lab.common.polling import Poll
+from lab.deploy.cluster import make_topology, running_cluster
+from lab.process.home import Home
 from tests.soak.growth import SAMPLES_MIN, measure_growth
 from tests.soak.sampling import sample_files, sample_metrics, sample_processes
 

@@ -2,7 +2,7 @@
 
 import time
 
-from lab.polling import backoff_s
+from lab.common.polling import backoff_s
 
 PAUSE_MAX_S = 1.0
 

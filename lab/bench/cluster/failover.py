@@ -32,13 +32,13 @@ from lab.bench.experiment.failover_bounds import (
     view_bound_s,
 )
 from lab.bench.experiment.stats import spread_text
-from lab.cluster import POLL_INTERVAL_S, Cluster, make_topology, running_cluster
+from lab.common.errors import LabError
+from lab.common.polling import INTERVAL_S, until
+from lab.deploy.cluster import POLL_INTERVAL_S, Cluster, make_topology, running_cluster
 from lab.deploy.supervisor import kill_node, restart_node
 from lab.deploy.worker_probe import WorkerProbe, all_workers
-from lab.errors import LabError
-from lab.home import Home
-from lab.polling import INTERVAL_S, until
 from lab.process.clock import STEADY_OFFSET_S
+from lab.process.home import Home
 from lab.report.page import Table
 from protocol.api.vms import Vm
 from protocol.event_ids import EventId

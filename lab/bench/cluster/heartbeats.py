@@ -26,10 +26,10 @@ from lab.bench.benchmark import (
 )
 from lab.bench.experiment.conditions import Unsupported
 from lab.bench.experiment.stats import percentile
-from lab.cluster import Cluster, Data, make_topology, running_cluster
+from lab.common.errors import LabError
+from lab.deploy.cluster import Cluster, Data, make_topology, running_cluster
 from lab.deploy.launch import Programs
-from lab.errors import LabError
-from lab.home import Home
+from lab.process.home import Home
 from lab.report.page import Table
 from lab.verify.checker.evidence import Evidence
 from protocol.event_ids import EventId

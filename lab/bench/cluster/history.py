@@ -27,10 +27,10 @@ from lab.bench.benchmark import (
 from lab.bench.experiment import testbed
 from lab.bench.experiment.stats import Note, Spread, format_number, ratios
 from lab.bench.experiment.testbed import blackout_s, total_s
-from lab.cluster import POLL_INTERVAL_S, Cluster, make_topology, running_cluster
+from lab.common.polling import until
+from lab.deploy.cluster import POLL_INTERVAL_S, Cluster, make_topology, running_cluster
 from lab.deploy.supervisor import restart_coordinator
-from lab.home import Home
-from lab.polling import until
+from lab.process.home import Home
 from lab.process.spawn import terminate
 from lab.report.page import Table
 from protocol.api.attempts import Attempt

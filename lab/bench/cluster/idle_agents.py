@@ -14,7 +14,7 @@ from typing import Any
 from lab.bench.cluster import bare_heartbeats
 from lab.bench.cluster.scale import DELAY_S, Size, create_idle_vms, large_cluster
 from lab.bench.experiment.stats import Spread, ratios
-from lab.errors import LabError
+from lab.common.errors import LabError
 from lab.process.procfs import descendants
 from protocol.io.clock import boottime
 

@@ -17,10 +17,10 @@ from lab.bench.cluster.scale import (
     vm_name,
 )
 from lab.bench.experiment.stats import Note, Spread, ratios
-from lab.cluster import Cluster
+from lab.common.polling import until
+from lab.deploy.cluster import Cluster
 from lab.deploy.supervisor import kill_node
 from lab.deploy.worker_probe import cpu_s, pss_bytes
-from lab.polling import until
 from lab.process.procfs import descendants
 from lab.verify.checker.evidence import Evidence
 from protocol.event_ids import EventId

@@ -13,13 +13,13 @@ from typing import Any
 from cli.io.client import Client
 from lab.bench.cluster.synthetic import SyntheticNode, run_synthetic_agents
 from lab.bench.experiment.stats import spread_text
-from lab.cluster import ANY_PORT, Cluster
+from lab.common.polling import until
+from lab.deploy.cluster import ANY_PORT, Cluster
 from lab.deploy.launch import Programs
 from lab.deploy.supervisor import start_lab, stop_lab
 from lab.deploy.tokens import secret_path
 from lab.deploy.worker_probe import cpu_s, pss_bytes
-from lab.home import Home, LabRecord
-from lab.polling import until
+from lab.process.home import Home, LabRecord
 from lab.process.procfs import descendants
 from lab.topology.topology import Topology, parse_topology
 from protocol.auth.io.authenticator import NO_SECRET, Authenticator

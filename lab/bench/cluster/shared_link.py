@@ -29,10 +29,10 @@ from lab.bench.cluster.heartbeats import (
     Load,
     heartbeat_stats,
 )
-from lab.cluster import Cluster, running_cluster
+from lab.deploy.cluster import Cluster, running_cluster
 from lab.deploy.launch import Programs
-from lab.home import Home
 from lab.net.netns.fabric import NetnsFabric
+from lab.process.home import Home
 from lab.report.page import Table
 from lab.topology.topology import Topology, find_topology
 from lab.verify.checker.evidence import Evidence

@@ -11,8 +11,8 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from hvlab._paths import child_environment
-from lab.errors import LabError
-from lab.home import Home, LabRecord
+from lab.common.errors import LabError
+from lab.process.home import Home, LabRecord
 
 if TYPE_CHECKING:
     from playwright.async_api import Browser, Page

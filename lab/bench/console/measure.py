@@ -32,8 +32,8 @@ from lab.bench.experiment.testbed import (
     total_s,
     two_nodes,
 )
-from lab.cluster import Cluster, running_cluster
-from lab.home import Home
+from lab.deploy.cluster import Cluster, running_cluster
+from lab.process.home import Home
 from lab.report.page import Table
 from lab.verify.checker.evidence import Evidence
 from protocol.units import exact_size, plural

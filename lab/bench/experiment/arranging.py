@@ -11,8 +11,8 @@ from lab.bench.experiment.case import Case
 from lab.bench.experiment.placement import Inventory, changed_properties, choose_place, timing_of
 from lab.bench.experiment.testbed import Testbed
 from lab.bench.experiment.undoing import afterwards
-from lab.cluster import POLL_INTERVAL_S, Data
-from lab.polling import Poll, until
+from lab.common.polling import Poll, until
+from lab.deploy.cluster import POLL_INTERVAL_S, Data
 from protocol.io.clock import boottime
 
 SETTLE_TIMEOUT_S = 10.0

@@ -9,7 +9,7 @@ from lab.bench.experiment import actions
 from lab.bench.experiment.case import Case
 from lab.bench.experiment.cluster_settings import ALL_NETWORKS, LINK_SETTING, ClusterSettings
 from lab.bench.experiment.testbed import HEADROOM_BYTES
-from lab.cluster import THREE_NETWORKS, make_topology
+from lab.deploy.cluster import THREE_NETWORKS, make_topology
 from lab.faults.live import CLOCK, LIVE_FAULTS, RELAY, TargetKind
 from lab.faults.roles import is_role
 from lab.topology.checks import ETCD_MEMBERS, check

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
-from lab.errors import LabError
+from lab.common.errors import LabError
 from lab.topology.values import parse_delay, parse_fraction, parse_link_rate
 from protocol.units import parse_size
 

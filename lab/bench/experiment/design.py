@@ -26,7 +26,7 @@ from lab.bench.experiment.cluster_settings import ClusterSettings, is_cluster_se
 from lab.bench.experiment.conditions import PARSERS, Conditions
 from lab.bench.experiment.runs import RESULTS
 from lab.bench.experiment.testbed import VM, two_nodes
-from lab.errors import TopologyError
+from lab.common.errors import TopologyError
 from lab.topology.checks import NETWORKS_MAX
 from lab.topology.marked_yaml import FILE_BYTES_MAX, KeyPath, did_you_mean, dotted, read_yaml
 from lab.topology.parts import Part

@@ -21,7 +21,7 @@ from lab.bench.experiment import actions
 from lab.bench.experiment.case import Case
 from lab.bench.experiment.cluster_settings import WHOLE_DISK
 from lab.bench.experiment.runs import Run, as_fallen_back
-from lab.errors import LabError
+from lab.common.errors import LabError
 from protocol.api.attempts import Attempt
 from protocol.names import Step
 from protocol.units import exact_size, format_rate, plural

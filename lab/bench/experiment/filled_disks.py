@@ -9,7 +9,7 @@ from pathlib import Path
 
 from agent.storage.vhd.footer import build_footer
 from lab.bench.experiment.cluster_settings import ClusterSettings
-from lab.cluster import Cluster
+from lab.deploy.cluster import Cluster
 
 CHUNK_BYTES = 1 << 20
 

@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 import psutil
 
 from lab.bench.experiment.conditions import Unsupported
-from lab.home import LabRecord
+from lab.process.home import LabRecord
 from lab.process.interrupts import shielding_children
 from lab.process.procfs import is_running
 

@@ -16,8 +16,8 @@ from lab.bench.experiment.labs import OWN_LAB, LabChoice
 from lab.bench.experiment.machine_features import machine_features
 from lab.bench.experiment.runs import Run
 from lab.bench.experiment.saved import JOURNAL, changed_facts, facts_of
+from lab.common.errors import TopologyError
 from lab.containers.image import source_hash
-from lab.errors import TopologyError
 from lab.report.page import Machine
 from lab.topology.topology import VM_FILE_KEYS
 from protocol.workload import BUILTIN_TRACES, parse_workload

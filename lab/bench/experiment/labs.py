@@ -12,11 +12,11 @@ from lab.bench.experiment.cluster_design import needs_relay
 from lab.bench.experiment.design import Experiment
 from lab.bench.experiment.running_lab import RunningLab
 from lab.bench.experiment.testbed import Testbed
-from lab.cluster import ANY_PORT, Cluster
+from lab.deploy.cluster import ANY_PORT, Cluster
 from lab.deploy.fabrics import FABRICS
 from lab.deploy.guard import guarded
 from lab.deploy.reaper import reaping
-from lab.home import Home, LabRecord
+from lab.process.home import Home, LabRecord
 from lab.topology.networks import hosts_on, nic
 from lab.topology.topology import Topology
 

@@ -9,15 +9,15 @@ from lab.bench.experiment.case import Case
 from lab.bench.experiment.cluster_settings import ALL_NETWORKS
 from lab.bench.experiment.conditions import Unsupported
 from lab.bench.experiment.host_load import require_local_agents
-from lab.errors import LabError
+from lab.common.errors import LabError
 from lab.faults.active import ActiveFaults
 from lab.faults.network import LinkFault
 from lab.faults.wires import faults
 from lab.faults.wires.probe import select_probes
 from lab.faults.wires.probing import Probe
-from lab.home import LabRecord
 from lab.net.fabric.layout import SUPERVISED
 from lab.net.netns import records
+from lab.process.home import LabRecord
 from lab.process.interrupts import uninterrupted
 from lab.topology.marked_yaml import did_you_mean
 from protocol.links import NetworkLinks

@@ -20,8 +20,8 @@ from lab.bench.experiment.runs import Run
 from lab.bench.experiment.testbed import Testbed
 from lab.bench.experiment.traffic import Arrival, competing_traffic, delivered_share
 from lab.bench.experiment.watching import watching
-from lab.cluster import Cluster
-from lab.errors import LabError
+from lab.common.errors import LabError
+from lab.deploy.cluster import Cluster
 from lab.faults.active import ActiveFaults
 from lab.faults.wires.faults import check_has_links
 from lab.process.procfs import cpu_times

@@ -19,15 +19,15 @@ from lab.bench.experiment.testbed import POLL_INTERVAL_S as SLOW_POLL_INTERVAL_S
 from lab.bench.experiment.testbed import Place, Testbed
 from lab.bench.experiment.undoing import afterwards
 from lab.bench.experiment.watching import watching
-from lab.cluster import POLL_INTERVAL_S, Cluster, Data
-from lab.errors import LabError
+from lab.common.errors import LabError
+from lab.common.polling import until
+from lab.deploy.cluster import POLL_INTERVAL_S, Cluster, Data
 from lab.faults.armed import ArmedFault
 from lab.faults.live import LIVE_FAULTS, TargetKind
 from lab.faults.operations import OperationFault
 from lab.faults.options import parse_options, parse_trigger
-from lab.home import LabRecord, read_record
-from lab.polling import until
 from lab.process.clock import steady_time
+from lab.process.home import LabRecord, read_record
 from protocol.api.attempts import Attempt
 from protocol.api.vms import Vm
 from protocol.event_ids import EventId

@@ -8,7 +8,7 @@ from lab.bench.experiment import actions
 from lab.bench.experiment.case import Case
 from lab.bench.experiment.conditions import Unsupported
 from lab.bench.experiment.testbed import Place
-from lab.cluster import Data
+from lab.deploy.cluster import Data
 from lab.topology.parts import check_property
 from protocol.api.nodes import Node
 from protocol.api.vms import Vm

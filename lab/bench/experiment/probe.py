@@ -13,7 +13,7 @@ from typing import Self
 
 from agent.vm.io.control_block import ControlBlock, WorkerState
 from lab.deploy.worker_probe import cpu_s, open_control_block
-from lab.home import LabRecord
+from lab.process.home import LabRecord
 from lab.process.procfs import Process
 from protocol.io.clock import boottime
 from protocol.names import Step

@@ -6,8 +6,8 @@ from dataclasses import dataclass, field
 from cli.errors import CliError
 from lab.bench.experiment.conditions import Unsupported
 from lab.bench.experiment.testbed import Place, Testbed
-from lab.cluster import Cluster
-from lab.errors import LabError
+from lab.common.errors import LabError
+from lab.deploy.cluster import Cluster
 from lab.process.interrupts import uninterrupted
 from protocol.units import exact_size
 

@@ -15,12 +15,12 @@ from lab.bench.experiment.filled_disks import import_filled_disks
 from lab.bench.experiment.flush_latency import measure_flush_s
 from lab.bench.experiment.probe import Probe
 from lab.bench.experiment.runs import FELL_BACK
-from lab.cluster import ANY_PORT, Cluster, make_topology, running_cluster
+from lab.common.errors import LabError
+from lab.common.polling import until
+from lab.deploy.cluster import ANY_PORT, Cluster, make_topology, running_cluster
 from lab.deploy.launch import Programs
-from lab.errors import LabError
-from lab.home import Home
 from lab.net.fabric.layout import Fabric
-from lab.polling import until
+from lab.process.home import Home
 from lab.process.procfs import cpu_times
 from lab.topology.topology import Topology
 from protocol import migration_times

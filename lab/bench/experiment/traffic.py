@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from agent.migration.stream.io.connection import CONGESTION_CONTROL
 from lab.bench.experiment.theory import PAYLOAD_SHARE
-from lab.errors import LabError
+from lab.common.errors import LabError
 from lab.faults.wires.probing import Probe
 from protocol.io.clock import boottime
 

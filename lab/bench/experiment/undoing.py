@@ -5,7 +5,7 @@ import contextlib
 from collections.abc import AsyncIterator, Awaitable, Callable
 
 from cli.errors import CliError
-from lab.errors import LabError
+from lab.common.errors import LabError
 from lab.process.interrupts import uninterrupted
 
 

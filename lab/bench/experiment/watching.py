@@ -10,8 +10,8 @@ from lab.bench.experiment.case import Case
 from lab.bench.experiment.response_plot import create_timeline
 from lab.bench.experiment.runs import Run
 from lab.bench.experiment.testbed import Testbed
-from lab.cluster import Cluster
-from lab.errors import LabError
+from lab.common.errors import LabError
+from lab.deploy.cluster import Cluster
 from lab.process.clock import steady_time
 from lab.verify.checker import disruptions
 from lab.verify.checker.disruptions import Disruption

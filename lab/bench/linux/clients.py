@@ -9,8 +9,8 @@ import time
 from collections.abc import AsyncIterator, Iterator, Sequence
 from itertools import pairwise
 
-from lab.errors import LabError
-from lab.polling import until
+from lab.common.errors import LabError
+from lab.common.polling import until
 from protocol.guest_ports import SERVICES, client_port
 from protocol.io.clock import boottime
 

@@ -9,7 +9,7 @@ from lab.bench.experiment.testbed import (
 )
 from lab.bench.linux.clients import Endpoint, GuestLost, wait_for_redis
 from lab.bench.linux.results import FORECASTS, Migrated, Variant
-from lab.cluster import Cluster
+from lab.deploy.cluster import Cluster
 from protocol.guest_ports import SERVICES
 
 

@@ -38,9 +38,9 @@ from lab.bench.linux.results import (
 )
 from lab.bench.migration.goals import evidence_of
 from lab.bench.qemu.qmp import read_version
-from lab.cluster import make_topology, running_cluster
+from lab.deploy.cluster import make_topology, running_cluster
 from lab.deploy.launch import Programs
-from lab.home import Home
+from lab.process.home import Home
 from linux_image.io.cache import require_image
 from linux_image.recipe import ImageError
 from protocol.io.clock import boottime

@@ -22,9 +22,9 @@ from lab.bench.linux.results import Migrated
 from lab.bench.qemu.driver import OWN_NETWORK
 from lab.bench.qemu.guests import can_use_own_network
 from lab.bench.qemu.qmp import QemuConfig
+from lab.common.polling import until
 from lab.net.vmswitch import dhcp
 from lab.net.vmswitch.io.gateway import GUEST_SUBNET, Gateway
-from lab.polling import until
 from linux_image.io.cache import LinuxImage
 from protocol.guest_ports import BUILT_IN_FORWARDS, SERVICES
 from protocol.io.kernel import die_with_parent

@@ -14,10 +14,10 @@ from pathlib import Path
 from lab.bench.experiment.stats import Spread, percentile
 from lab.bench.experiment.testbed import MIGRATION_TIMEOUT_S, NODES, blackout_s
 from lab.bench.migration.goals import Goal, GoalResult
-from lab.cluster import Cluster, make_topology, running_cluster
-from lab.home import Home
+from lab.deploy.cluster import Cluster, make_topology, running_cluster
 from lab.net.clients.clients import Client, close, open_tcp_clients, run_load
 from lab.net.netns.fabric import NetnsFabric
+from lab.process.home import Home
 from lab.process.namespaces import run_in_namespace
 from lab.topology.topology import Topology
 

@@ -21,7 +21,7 @@ from lab.bench.migration import comparisons
 from lab.bench.qemu.driver import measure_migration
 from lab.bench.qemu.guests import Qemu
 from lab.bench.qemu.qmp import QemuConfig, QemuLoad
-from lab.errors import LabError
+from lab.common.errors import LabError
 from protocol.names import Fill
 from protocol.workload import parse_workload
 

@@ -18,7 +18,7 @@ from lab.bench.experiment.host_load import busy_loops, pin
 from lab.bench.experiment.stats import Spread, format_number, interleaved, ratios
 from lab.bench.experiment.testbed import NODES, Testbed, two_nodes
 from lab.bench.migration.comparisons import RATE_LIMIT
-from lab.home import LabRecord
+from lab.process.home import LabRecord
 from lab.process.procfs import descendants
 from lab.report import plots
 from lab.report.page import Section, Table

@@ -15,10 +15,10 @@ from lab.bench.benchmark import Options, PartResult
 from lab.bench.experiment.stats import Spread, format_number, interleaved, ratios
 from lab.bench.experiment.testbed import migrate, total_s, with_link
 from lab.bench.migration.comparisons import GBIT_BYTES_PER_S, LIGHT, fitted
-from lab.cluster import Cluster, make_topology, running_cluster
-from lab.errors import LabError
-from lab.home import Home
-from lab.polling import INTERVAL_S, until
+from lab.common.errors import LabError
+from lab.common.polling import INTERVAL_S, until
+from lab.deploy.cluster import Cluster, make_topology, running_cluster
+from lab.process.home import Home
 from lab.report.page import Table
 from protocol.api.attempts import Attempt
 from protocol.io.clock import boottime

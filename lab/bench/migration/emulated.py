@@ -23,8 +23,8 @@ from lab.bench.experiment.stats import Spread, format_number
 from lab.bench.experiment.testbed import Testbed, two_nodes, with_link
 from lab.bench.experiment.theory import PAYLOAD_SHARE, TOLERANCE, rounds_s
 from lab.bench.migration.comparisons import LIGHT, fitted
-from lab.cluster import ANY_PORT
-from lab.errors import LabError
+from lab.common.errors import LabError
+from lab.deploy.cluster import ANY_PORT
 from lab.net.fabric.layout import Fabric
 from lab.net.netns.fabric import NetnsFabric
 from lab.report.page import Table

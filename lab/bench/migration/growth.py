@@ -11,8 +11,8 @@ from lab.bench.experiment.stats import Note, Spread, interleaved, percentile, ra
 from lab.bench.experiment.testbed import Measurement, Testbed, two_nodes
 from lab.bench.migration.comparisons import LIGHT, resized
 from lab.bench.migration.goals import MEMORY_OVERHEAD, Goal, GoalResult
+from lab.common.errors import LabError
 from lab.deploy.launch import Programs
-from lab.errors import LabError
 from protocol.io.clock import boottime
 from protocol.units import exact_size
 

@@ -26,9 +26,9 @@ from lab.bench.storage.guest_io import (
     topology,
     volume_owner,
 )
-from lab.cluster import POLL_INTERVAL_S, Cluster, running_cluster
-from lab.errors import LabError
-from lab.home import Home
+from lab.common.errors import LabError
+from lab.deploy.cluster import POLL_INTERVAL_S, Cluster, running_cluster
+from lab.process.home import Home
 from lab.report.page import Table
 from protocol.api.attempts import Attempt
 from protocol.io.clock import boottime

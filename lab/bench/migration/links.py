@@ -35,8 +35,8 @@ from lab.bench.migration.comparison_runner import SEED, qemu_config
 from lab.bench.qemu.driver import NodePair, measure_migration
 from lab.bench.qemu.guests import Qemu
 from lab.bench.qemu.qmp import QemuLoad
-from lab.cluster import ANY_PORT
-from lab.errors import LabError
+from lab.common.errors import LabError
+from lab.deploy.cluster import ANY_PORT
 from lab.net.fabric.layout import Fabric
 from lab.net.netns.fabric import NetnsFabric
 from lab.report.page import Table

@@ -17,7 +17,7 @@ from lab.bench.migration.comparisons import comparison
 from lab.bench.migration.goals import Goal, GoalResult, evidence_of
 from lab.bench.migration.verdicts import EVALUATORS, CaseIndex
 from lab.bench.report import comparison_section
-from lab.errors import LabError
+from lab.common.errors import LabError
 from lab.report.page import Section, Table
 from protocol.io.clock import boottime
 

@@ -18,10 +18,10 @@ from lab.bench.experiment.testbed import blackout_s, migrate, total_s
 from lab.bench.migration.goals import Goal, GoalResult, evidence_of
 from lab.bench.migration.run_goals import GoalReport
 from lab.bench.pairs import Figures, agent_memory_mib, interleave_pair, ratio_rows
-from lab.cluster import Cluster, Data, make_topology, running_cluster
-from lab.errors import LabError
-from lab.home import Home, LabRecord
-from lab.polling import until
+from lab.common.errors import LabError
+from lab.common.polling import until
+from lab.deploy.cluster import Cluster, Data, make_topology, running_cluster
+from lab.process.home import Home, LabRecord
 from lab.process.procfs import descendants
 from protocol.units import exact_size
 

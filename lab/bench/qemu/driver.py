@@ -21,9 +21,9 @@ from agent.memory.io.mapping import HUGE_BYTES
 from lab.bench.experiment.testbed import Measurement, NotAvailable
 from lab.bench.qemu.guests import CONGESTION, Qemu
 from lab.bench.qemu.qmp import HeartbeatLog, QemuConfig, QemuLoad, argv, check_guest, gap_s
+from lab.common.errors import LabError
+from lab.common.polling import Poll
 from lab.deploy.worker_probe import cpu_s
-from lab.errors import LabError
-from lab.polling import Poll
 from lab.process.procfs import Process, cpu_times, stat
 from protocol.io.clock import boottime
 

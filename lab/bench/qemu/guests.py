@@ -10,7 +10,7 @@ from typing import Self
 
 from agent.migration.stream.io.connection import CONGESTION_CONTROL
 from lab.bench.qemu.qmp import QemuConfig, QemuLoad, read_version
-from lab.errors import LabError
+from lab.common.errors import LabError
 from linux_image.io.cache import find_image
 from linux_image.recipe import ImageError
 

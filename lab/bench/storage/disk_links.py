@@ -19,11 +19,11 @@ from lab.bench.migration.goals import Goal, GoalResult, evidence_of
 from lab.bench.migration.run_goals import GoalReport
 from lab.bench.pairs import Figures, agent_memory_mib, interleave_pair, ratio_rows
 from lab.bench.storage import guest_io
-from lab.cluster import Cluster, running_cluster
-from lab.errors import LabError
-from lab.home import Home
+from lab.common.errors import LabError
+from lab.common.polling import until
+from lab.deploy.cluster import Cluster, running_cluster
 from lab.net.traffic import read_class_traffic
-from lab.polling import until
+from lab.process.home import Home
 from lab.topology.topology import builtin
 from protocol.api.vms import Vm
 from protocol.io.clock import boottime

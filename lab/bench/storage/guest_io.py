@@ -23,12 +23,12 @@ from lab.bench.benchmark import (
 )
 from lab.bench.experiment.failover_bounds import Case, Victim, view_bound_s
 from lab.bench.experiment.stats import spread_text
-from lab.cluster import Cluster, running_cluster
+from lab.common.errors import LabError
+from lab.common.polling import until
+from lab.deploy.cluster import Cluster, running_cluster
 from lab.deploy.supervisor import kill_node, restart_node
 from lab.deploy.worker_probe import WorkerProbe, workers
-from lab.errors import LabError
-from lab.home import Home
-from lab.polling import until
+from lab.process.home import Home
 from lab.report.page import Table
 from lab.topology.topology import Topology, parse_topology
 from protocol.io.clock import boottime

@@ -9,8 +9,8 @@ from cli.errors import CliError
 from cli.io.client import Client
 from cli.io.runner import LiveRunner, run
 from cli.session import CommonOptions
-from lab.errors import LabError
-from lab.home import Home
+from lab.common.errors import LabError
+from lab.process.home import Home
 
 TIMEOUT_S = 2.0
 ROUTES = {

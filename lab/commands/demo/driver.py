@@ -10,10 +10,10 @@ from dataclasses import dataclass, field
 
 from cli.errors import RequestRefused
 from cli.render.progress import MigrationProgress, current_step, has_ended, sent_bytes
-from lab.cluster import Cluster, Data
 from lab.commands.demo.checks import Sample, steps_of
 from lab.commands.demo.report import Report
-from lab.errors import LabError
+from lab.common.errors import LabError
+from lab.deploy.cluster import Cluster, Data
 from lab.faults.active import ActiveFaults
 from lab.faults.interface import Fault
 from lab.net.clients.access import find_access

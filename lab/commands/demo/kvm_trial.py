@@ -7,11 +7,11 @@ from pathlib import Path
 
 from cli.errors import CliError
 from cli.io.runner import run
-from lab.cluster import Cluster, make_topology, prepare_linux_guests, running_cluster
+from lab.common.errors import LabError
+from lab.deploy.cluster import Cluster, make_topology, prepare_linux_guests, running_cluster
 from lab.deploy.doctor import Check, check_kvm
-from lab.errors import LabError
-from lab.home import Home
 from lab.net.clients.ssh import wait_for_ssh
+from lab.process.home import Home
 from lab.process.interrupts import cancel_on_signals
 
 VM = "trial"

@@ -8,12 +8,12 @@ from asyncio.subprocess import PIPE, STDOUT, Process
 from collections.abc import Sequence
 from itertools import pairwise
 
-from lab.cluster import Data
 from lab.commands.demo.checks import Check, evaluate
 from lab.commands.demo.driver import DemoDriver
-from lab.errors import LabError
+from lab.common.errors import LabError
+from lab.common.polling import until
+from lab.deploy.cluster import Data
 from lab.net.clients.ssh import wait_for_ssh
-from lab.polling import until
 from protocol.api.attempts import Attempt
 from protocol.api.vms import Vm
 from protocol.units import format_ms

@@ -17,19 +17,19 @@ from cli.io.client import Client
 from cli.io.runner import run
 from cli.io.terminal import Terminal
 from hvlab.io.fork_server import use_fork_server
-from lab.cluster import Data, prepare_linux_guests
 from lab.commands.demo import checks
 from lab.commands.demo import linux as linux_demo
 from lab.commands.demo.checks import Check
 from lab.commands.demo.driver import DemoDriver, Watchdog
 from lab.commands.demo.report import Report, Result, exit_code, to_json
 from lab.commands.demo.steps import INDEPENDENT_STEPS, STEPS, Demo
+from lab.common.errors import LabError
 from lab.console_host.launch import listen, start_console
+from lab.deploy.cluster import Data, prepare_linux_guests
 from lab.deploy.form_cluster import bring_up, keep_logs
 from lab.deploy.supervisor import stop_lab
-from lab.errors import LabError
-from lab.home import Home, LabRecord
 from lab.net.vmswitch.config import running_switch
+from lab.process.home import Home, LabRecord
 from lab.process.interrupts import cancel_on_signals, uninterrupted
 from lab.process.procfs import descendants, is_running
 from lab.topology.topology import Timing, Topology, builtin, load_topology

@@ -21,16 +21,16 @@ import time
 from collections.abc import Awaitable, Callable, Sequence
 
 from cli.render.progress import current_step
-from lab.cluster import Data
 from lab.commands.demo import checks
 from lab.commands.demo.checks import MID_COPY, Check
 from lab.commands.demo.driver import WAIT_S, DemoDriver
 from lab.commands.demo.report import Result
+from lab.common.polling import until
+from lab.deploy.cluster import Data
 from lab.deploy.supervisor import kill_node, restart_node
 from lab.deploy.worker_probe import workers
 from lab.faults.network import LinkFault, Partition
 from lab.net.traffic import read_class_traffic
-from lab.polling import until
 from lab.topology.topology import Topology
 from protocol.api.attempts import Attempt
 from protocol.names import Step as MigrationStep

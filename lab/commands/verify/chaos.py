@@ -14,7 +14,7 @@ from cli.io.event_loop import STOPPED
 from cli.io.runner import run
 from cli.session import Json, examples
 from lab.commands.labs import home, print_json, progress_printer
-from lab.home import Home
+from lab.process.home import Home
 from lab.process.interrupts import cancel_on_signals
 
 if TYPE_CHECKING:
@@ -189,7 +189,7 @@ def _prepare_guests(
     note: Callable[[str], None],
 ) -> bool:
     """Return whether the VMs run Linux, after checking that they can."""
-    from lab.cluster import prepare_linux_guests
+    from lab.deploy.cluster import prepare_linux_guests
     from lab.net.fabric.layout import COMPOSE
     from lab.verify.scenarios.simulated.runner import STAND_INS
 

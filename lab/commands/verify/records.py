@@ -16,7 +16,7 @@ from cli.io.client import Client
 from cli.io.runner import run
 from cli.session import Json, examples
 from lab.commands.labs import LabName, find_api, print_json, progress_printer, reach_lab
-from lab.home import LabRecord
+from lab.process.home import LabRecord
 from protocol.io.text_file import read_text_file
 
 if TYPE_CHECKING:

@@ -112,8 +112,8 @@ def run_scripts(
 
     All are validated before the first one runs.
     """
-    from lab.cluster import prepare_linux_guests
     from lab.containers.temporary_lab import engine_for
+    from lab.deploy.cluster import prepare_linux_guests
     from lab.deploy.reaper import reaping
     from lab.verify.scenarios import execution as playing  # deferred: slow to import
     from lab.verify.scenarios.judged.live_runs import LiveEnvironment

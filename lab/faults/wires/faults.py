@@ -11,9 +11,8 @@ from collections.abc import Callable
 from dataclasses import asdict, replace
 from pathlib import Path
 
+from lab.common.errors import LabError, UnknownNode
 from lab.containers import shared_folder
-from lab.errors import LabError, UnknownNode
-from lab.home import Home, LabRecord, locked
 from lab.net.fabric.layout import DEFAULT_PORTS, SUPERVISED
 from lab.net.netns import records
 from lab.net.netns import relayed as detours
@@ -25,6 +24,7 @@ from lab.net.relay.faults import Fault, classes_of, dump, faults_of
 from lab.net.relay.plan import RATE_BYTES_PER_S_MAX, Listener, load
 from lab.net.vmswitch import control
 from lab.net.vmswitch.config import container_folder
+from lab.process.home import Home, LabRecord, locked
 from lab.topology.marked_yaml import did_you_mean
 from lab.topology.networks import CLASSES, hosts_on
 from lab.topology.topology import load_topology

@@ -12,11 +12,10 @@ from typing import Any
 
 import psutil
 
+from lab.common.errors import LabError
 from lab.containers.shared_folder import borrow_socket
-from lab.errors import LabError
 from lab.faults.wires import faults as network_faults
 from lab.faults.wires.probing import Endpoint, Probe
-from lab.home import LabRecord
 from lab.net.fabric.layout import SUPERVISED
 from lab.net.links.impairment import CLEAN, Impairment, impairment_between
 from lab.net.links.measured import CpuUse, Measured, compare_with_settings, starved_processes
@@ -25,6 +24,7 @@ from lab.net.relay.client import request_relay
 from lab.net.relay.faults import NetworkPath
 from lab.net.relay.network import NetworkModel
 from lab.net.relay.plan import PROBES
+from lab.process.home import LabRecord
 from lab.process.procfs import cpu_times, run_queue_wait_s
 from lab.topology.marked_yaml import did_you_mean
 from lab.topology.networks import CLASSES, TrafficClass

@@ -6,11 +6,10 @@ import dataclasses
 from functools import partial
 
 from cli.errors import Inconclusive
+from lab.common.errors import LabError
 from lab.deploy.launch import Programs
 from lab.deploy.relay import relay_argv, relay_record
 from lab.deploy.supervisor import READY_TIMEOUT_S
-from lab.errors import LabError
-from lab.home import Home, LabRecord, read_record, update_record
 from lab.net.fabric.layout import DEFAULT_PORTS
 from lab.net.netns import nftables, provision, records
 from lab.net.netns.cuts import Cut
@@ -19,6 +18,7 @@ from lab.net.netns.wiring import LinkConfig, link_config
 from lab.net.relay.client import request_relay
 from lab.net.relay.faults import dump
 from lab.net.relay.plan import RELAY
+from lab.process.home import Home, LabRecord, read_record, update_record
 from lab.process.namespaces import run_in_namespace, run_in_thread
 from lab.process.spawn import kill, spawn, wait_until_ready
 from lab.topology.topology import load_topology

@@ -5,8 +5,8 @@ from ipaddress import ip_address, ip_network
 from typing import Any
 
 from cli.io.client import Client as Api
-from lab.errors import LabError
-from lab.home import LabRecord
+from lab.common.errors import LabError
+from lab.process.home import LabRecord
 
 Data = dict[str, Any]
 

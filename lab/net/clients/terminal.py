@@ -14,9 +14,9 @@ from pathlib import Path
 
 from cli.errors import CliError, RequestRefused
 from cli.io.client import Client as Api
-from lab.home import LabRecord, find_record
 from lab.net.clients.serial_console import SerialConsole
 from lab.net.clients.ssh import check_reachable, is_off
+from lab.process.home import LabRecord, find_record
 from protocol.api.vms import Vm
 
 ESCAPE = b"\x1d"

@@ -4,8 +4,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Protocol
 
-from lab.home import Home
 from lab.net.vmswitch.config import GuestNetwork
+from lab.process.home import Home
 from lab.topology.constants import SAN
 
 if TYPE_CHECKING:

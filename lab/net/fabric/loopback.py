@@ -13,8 +13,7 @@ import zlib
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
-from lab.errors import LabError
-from lab.home import Home, LabRecord, find_record
+from lab.common.errors import LabError
 from lab.net.fabric.layout import DEFAULT_PORTS, Layout, Ports, VmNetwork
 from lab.net.relay.plan import (
     backend_address,
@@ -24,6 +23,7 @@ from lab.net.relay.plan import (
 )
 from lab.net.tcp_table import tcp_sockets
 from lab.net.vmswitch.config import GuestNetwork
+from lab.process.home import Home, LabRecord, find_record
 from lab.topology.topology import Topology
 
 FIRST_OCTET, LAST_OCTET = 10, 250

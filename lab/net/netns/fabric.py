@@ -9,8 +9,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from lab.errors import LabError, TopologyError
-from lab.home import Home, find_record
+from lab.common.errors import LabError, TopologyError
 from lab.net.fabric.layout import DEFAULT_PORTS, Layout, Ports
 from lab.net.netns import records
 from lab.net.netns.cuts import Rule
@@ -19,6 +18,7 @@ from lab.net.netns.plan import Plan, layout_of, plan, unsupported_reason
 from lab.net.netns.relayed import rate_warnings
 from lab.net.netns.wiring import link_config
 from lab.net.relay.plan import RELAY
+from lab.process.home import Home, find_record
 from lab.process.namespaces import (
     identity,
     list_namespaces,

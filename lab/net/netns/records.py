@@ -15,9 +15,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from agent.network.io.carrier import write_no_carrier
-from lab.home import Home
 from lab.net.netns.cuts import Cut, host_cuts
 from lab.net.netns.naming import Names
+from lab.process.home import Home
 
 MARK_DIGITS = 12
 

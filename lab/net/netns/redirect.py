@@ -5,7 +5,7 @@ import errno
 from pyroute2 import IPRoute
 from pyroute2.netlink.exceptions import NetlinkError
 
-from lab.errors import LabError
+from lab.common.errors import LabError
 from lab.net.netns import nftables
 from lab.process.namespaces import run_in_thread
 

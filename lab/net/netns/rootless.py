@@ -9,8 +9,8 @@ import ctypes
 import os
 from pathlib import Path
 
-from lab.errors import LabError
-from lab.home import LabRecord
+from lab.common.errors import LabError
+from lab.process.home import LabRecord
 from lab.process.namespaces import CLONE_NEWNET, FOLDER, run_in_thread
 from lab.process.procfs import is_running
 

@@ -6,8 +6,8 @@ from pathlib import Path
 from typing import Any
 
 from cli.errors import Inconclusive
-from lab.errors import LabError
-from lab.home import LabRecord
+from lab.common.errors import LabError
+from lab.process.home import LabRecord
 from protocol.io.unix_path import short_path
 
 REPLY_TIMEOUT_S = 5.0

@@ -4,8 +4,8 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from lab.errors import LabError
-from lab.home import locked
+from lab.common.errors import LabError
+from lab.process.home import locked
 
 INSTALL_SSH = "install the OpenSSH client (Debian package openssh-client)"
 

@@ -8,7 +8,7 @@ import yaml
 
 from coordinator.properties import EARLIER_VALUES, PROPERTIES
 from coordinator.vms.vm_checks import CORE_GROUPS
-from lab.errors import TopologyError
+from lab.common.errors import TopologyError
 from lab.topology.checks import RESERVED
 from lab.topology.condition import Unknown
 from lab.topology.importing import hosts

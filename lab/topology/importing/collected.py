@@ -12,7 +12,7 @@ from pydantic import AfterValidator, BeforeValidator, ConfigDict, Field, model_v
 from pydantic.alias_generators import to_pascal
 
 from coordinator.io.api.fail_fast import FailFastModel
-from lab.errors import TopologyError
+from lab.common.errors import TopologyError
 from lab.topology.marked_yaml import dotted
 from protocol.io.text_file import read_text_file
 from protocol.json_text import parse_json

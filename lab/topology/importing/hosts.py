@@ -3,7 +3,7 @@
 from ipaddress import ip_network
 from typing import Any
 
-from lab.errors import TopologyError
+from lab.common.errors import TopologyError
 from lab.topology.checks import NODES_MAX
 from lab.topology.condition import Unknown
 from lab.topology.importing.collected import Cluster, Node, Switch

@@ -5,7 +5,7 @@ import re
 from ipaddress import IPv4Network
 from typing import Any, NamedTuple
 
-from lab.errors import TopologyError
+from lab.common.errors import TopologyError
 from lab.topology.checks import NETWORKS_MAX
 from lab.topology.condition import Unknown
 from lab.topology.importing.collected import Cluster, Network

@@ -5,9 +5,9 @@ import contextlib
 from collections.abc import AsyncIterator, Callable
 
 from cli.io.client import Client
-from lab.errors import LabError
-from lab.home import LabRecord
-from lab.polling import Poll
+from lab.common.errors import LabError
+from lab.common.polling import Poll
+from lab.process.home import LabRecord
 from lab.verify.checker.record import Line
 from lab.verify.recording.live import LiveRecorder
 

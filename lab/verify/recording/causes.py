@@ -6,8 +6,8 @@ from dataclasses import replace
 
 from cli.errors import CliError
 from cli.io.client import Client
-from lab.home import LabRecord
 from lab.process.clock import steady_time
+from lab.process.home import LabRecord
 from lab.verify.checker.record import Load, Outside, Settings
 from lab.verify.recording.api import subject_of
 from lab.verify.recording.faults import FaultRecorder, has_slow_links, layout_of

@@ -6,7 +6,8 @@ import threading
 from collections.abc import Iterable, Sequence
 from functools import partial
 
-from lab.cluster import Cluster
+from lab.common.polling import until
+from lab.deploy.cluster import Cluster
 from lab.net.clients.access import find_access
 from lab.net.clients.clients import (
     REQUEST_INTERVAL_S,
@@ -19,7 +20,6 @@ from lab.net.clients.clients import (
 from lab.net.clients.datagrams import open_udp_clients
 from lab.net.clients.dialects import LINES
 from lab.net.clients.response_times import ResponseTimes
-from lab.polling import until
 from lab.process.namespaces import run_in_namespace
 from lab.verify.checker.disruptions import Disruption
 from protocol.guest_ports import client_port

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import xxhash
 
-from lab.home import LabRecord
+from lab.process.home import LabRecord
 from lab.verify.recording.images import (
     ImageFile,
     Piece,

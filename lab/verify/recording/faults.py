@@ -6,16 +6,16 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
+from lab.common.errors import LabError
 from lab.deploy.launch import ROLE_NUMBERS
-from lab.errors import LabError
 from lab.faults.active import ActiveFaults
 from lab.faults.impact import LOSES_ANY, LOSES_SAN
 from lab.faults.listing import ListedFault
 from lab.faults.live import LIVE_FAULTS, TargetKind
 from lab.faults.network import parse_groups
 from lab.faults.options import FIELDS
-from lab.home import LabRecord
 from lab.process.clock import STEADY_OFFSET_S, steady_time
+from lab.process.home import LabRecord
 from lab.topology.networks import nic
 from lab.topology.san import SAN
 from lab.topology.topology import load_stored_topology

@@ -9,8 +9,8 @@ import psutil
 
 from cli.errors import CliError
 from cli.io.client import Client
-from lab.home import LabRecord, read_record
 from lab.process.clock import STEADY_OFFSET_S, steady_time
+from lab.process.home import LabRecord, read_record
 from lab.process.procfs import Stat, newest_pid, stat
 from lab.verify.checker.record import End, Guest, Keys, Line, Write
 from lab.verify.recording.api import ApiRecorder, lab_line

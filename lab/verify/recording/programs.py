@@ -8,10 +8,10 @@ from typing import Literal
 from agent.io.state_dir import read_record
 from agent.witness.io.folder import WitnessFolder
 from cli.errors import CliError
-from lab.errors import LabError
+from lab.common.errors import LabError
 from lab.faults.san_admin import send_command
-from lab.home import LabRecord
 from lab.net.netns import records
+from lab.process.home import LabRecord
 from lab.process.procfs import Process, stat
 from lab.verify.checker.record import Program, Wires, Witness
 from lab.verify.recording.file import ChangeFilter

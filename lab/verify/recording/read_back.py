@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable, Iterator, Sequence
 from dataclasses import replace
 
 from cli.io.client import Client
-from lab.home import LabRecord
+from lab.process.home import LabRecord
 from lab.verify.checker.record import ReadBack, Storage
 from lab.verify.recording.accesses import Blocks, Disk
 from lab.verify.recording.api import subject_of

@@ -6,8 +6,8 @@ from collections.abc import Callable
 from typing import Any, BinaryIO
 
 from lab.deploy.worker_probe import open_shared
-from lab.home import LabRecord
 from lab.process.clock import STEADY_OFFSET_S, steady_time
+from lab.process.home import LabRecord
 from lab.process.procfs import Process, is_running
 from lab.verify.checker.record import Line, Request
 from protocol.error_codes import ErrorCode

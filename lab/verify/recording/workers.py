@@ -9,7 +9,7 @@ from typing import Literal
 
 from agent.vm.io.control_block import ControlBlock, LeasePage, Readiness, WorkerState
 from lab.deploy.worker_probe import WorkerProbe, all_workers, open_shared
-from lab.home import LabRecord
+from lab.process.home import LabRecord
 from lab.process.procfs import Process, Stat, run_queue_wait_s, stat
 from lab.verify.checker.record import Guest, Line, Span
 from lab.verify.recording.accesses import AccessRecorder, WrittenBlocks

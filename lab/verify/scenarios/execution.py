@@ -9,11 +9,11 @@ from functools import partial
 from pathlib import Path
 
 from cli.errors import Inconclusive, UsageError
+from lab.common.errors import LabError, UnknownFabric
 from lab.deploy.fabrics import FABRICS
-from lab.errors import LabError, UnknownFabric
-from lab.home import Home
 from lab.incidents import library
 from lab.net.fabric.layout import COMPOSE, Fabric
+from lab.process.home import Home
 from lab.verify.scenarios.expectations import ExpectationResult, check_expectation
 from lab.verify.scenarios.history import History
 from lab.verify.scenarios.judged.following import Checkpoint, FollowingPlan

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
 
-from lab.errors import TopologyError
+from lab.common.errors import TopologyError
 from lab.topology.san import volume_names
 from lab.topology.topology import Topology, find_topology
 from lab.verify.scenarios.aliases import standard_form, standard_setting

@@ -9,7 +9,7 @@ from typing import Any
 from cli.errors import UsageError
 from cli.pwsh.io.command import prepare_without_lab
 from cli.pwsh.io.shell import Request
-from lab.errors import LabError
+from lab.common.errors import LabError
 from lab.windows.rehearsal.outline import Command, Outline
 from lab.windows.rehearsal.stubs import Stub, Stubs
 from lab.windows.rehearsal.subject import Subject, load_script

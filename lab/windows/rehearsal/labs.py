@@ -18,16 +18,16 @@ from cli.io.event_loop import run
 from cli.pwsh.io.build import require_modules
 from cli.pwsh.io.launch import prepare
 from coordinator.vms.load import BYTES_PER_PROCESSOR_S
-from lab.cluster import ANY_PORT, Cluster, prepare_linux_guests
+from lab.common.errors import LabError
 from lab.deploy.capacity import check_heartbeat_load, find_overload, usable_processors
+from lab.deploy.cluster import ANY_PORT, Cluster, prepare_linux_guests
 from lab.deploy.copying import start_copy
 from lab.deploy.leaders import leading_api
 from lab.deploy.provisioning import Provisioner
 from lab.deploy.settling import until_new_lab_settled
 from lab.deploy.supervisor import start_lab, stop_lab
-from lab.errors import LabError
 from lab.faults.condition import apply_faults
-from lab.home import Home, locked
+from lab.process.home import Home, locked
 from lab.process.interrupts import uninterrupted
 from lab.process.procfs import machine_memory_bytes, with_variable
 from lab.process.spawn import kill

@@ -12,9 +12,9 @@ from cli.paths import path
 from hvlab.calls import READING_VERBS, Call, merge_entries
 from hvlab.gaps import Gap
 from hvlab.io.journal import JournalReader
-from lab.cluster import Cluster
+from lab.deploy.cluster import Cluster
 from lab.faults.script_names import GENERATED, has_random_name
-from lab.home import LabRecord, locked, read_record
+from lab.process.home import LabRecord, locked, read_record
 from lab.process.procfs import is_running, stat
 from lab.windows.rehearsal.exports import find_exports, with_windows_paths
 from lab.windows.rehearsal.outline import Reached

@@ -6,8 +6,8 @@ import math
 from collections.abc import AsyncIterator
 
 from cli.errors import UsageError
-from lab.home import LabRecord
-from lab.polling import Poll
+from lab.common.polling import Poll
+from lab.process.home import LabRecord
 from lab.process.procfs import is_running
 from lab.topology.topology import Topology
 from lab.windows.rehearsal.script_process import ScriptProcess

@@ -8,8 +8,8 @@ from dataclasses import replace
 from cli.errors import CliError, Inconclusive
 from hvlab.calls import Call
 from hvlab.gaps import Gap
-from lab.errors import LabError
-from lab.home import Home
+from lab.common.errors import LabError
+from lab.process.home import Home
 from lab.windows.rehearsal.diagnosis import Diagnosis, diagnose, diagnose_open_error
 from lab.windows.rehearsal.encounters import Encounters, describe_caught_errors
 from lab.windows.rehearsal.faults.case import Case

@@ -14,9 +14,9 @@ from pathlib import Path
 from cli.pwsh.io.launch import prepare
 from cli.pwsh.io.shell import Request
 from hvlab.io.journal import JournalReader
+from lab.common.errors import LabError
 from lab.deploy.winrm import read_password
-from lab.errors import LabError
-from lab.home import WINRM_HOST, WINRM_USER, Home, LabRecord
+from lab.process.home import WINRM_HOST, WINRM_USER, Home, LabRecord
 from lab.process.procfs import stat
 from lab.process.spawn import kill
 from lab.windows.rehearsal.plays import LOG_NAME

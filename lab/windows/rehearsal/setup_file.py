@@ -7,7 +7,7 @@ from pathlib import Path
 
 from cli.errors import Inconclusive, UsageError
 from cli.io.event_loop import run
-from lab.home import Home
+from lab.process.home import Home
 from lab.process.interrupts import cancel_on_signals
 from lab.windows.rehearsal.judge import find_disturbance
 from lab.windows.rehearsal.labs import kill_scripts, private_homes, shortened, start_cluster

@@ -14,13 +14,13 @@ from typing import Self
 
 from cli.errors import RequestRefused
 from cli.paths import path
-from lab.cluster import Cluster
+from lab.common.errors import LabError
+from lab.common.polling import Poll, until
+from lab.deploy.cluster import Cluster
 from lab.deploy.form_disks import is_usable, with_retry
 from lab.deploy.form_vms import ONLINE_TIMEOUT_S
 from lab.deploy.supervisor import kill_node, stop_lab
-from lab.errors import LabError
 from lab.faults import witness_folders
-from lab.polling import Poll, until
 from lab.topology.topology import Timing, Topology
 from lab.windows.rehearsal.observer import POLL_INTERVAL_S, ClusterObserver
 from lab.windows.rehearsal.run import Run

@@ -8,11 +8,11 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from cli.errors import Inconclusive
-from lab.cluster import Cluster
-from lab.errors import LabError
+from lab.common.errors import LabError
+from lab.common.polling import Poll
+from lab.deploy.cluster import Cluster
 from lab.faults.breakpoints import Hit
-from lab.home import Home
-from lab.polling import Poll
+from lab.process.home import Home
 from lab.process.procfs import send_signal, stat
 from lab.topology.topology import Topology
 from lab.windows.rehearsal.clock import Field, Reading, shared_clock

@@ -8,10 +8,10 @@ import ssl
 from collections.abc import Callable
 from ipaddress import IPv4Address
 
-from lab.errors import LabError
-from lab.home import WINRM_HOST, LabRecord, locked
+from lab.common.errors import LabError
 from lab.hosts import certificates
 from lab.hosts.folders import load_or_create_ca, write_private
+from lab.process.home import WINRM_HOST, LabRecord, locked
 from protocol.io.tls import is_certificate_alert, reason_of, server_context
 from protocol.naming import DOMAIN
 

@@ -10,8 +10,8 @@ import socket
 import struct
 
 from agent.io.state_dir import read_record
-from lab.home import LabRecord
 from lab.net.netns import records
+from lab.process.home import LabRecord
 from lab.topology.topology import load_topology
 from lab.winrm import access
 from lab.winrm.faults import FaultKind, WsmanFault

@@ -13,9 +13,9 @@ from aiohttp import web
 
 from cli.pwsh.command_line import ALLOW_VARIABLE
 from cli.pwsh.io.launch import prepare
+from lab.common.errors import LabError
 from lab.deploy.winrm import read_password
-from lab.errors import LabError
-from lab.home import WINRM_HOST, Home, LabRecord, find_record
+from lab.process.home import WINRM_HOST, Home, LabRecord, find_record
 from lab.process.procfs import is_running
 from lab.winrm.io.auth import configure_ntlm
 from lab.winrm.io.listener import accept_connections, issue_certificate

@@ -1,7 +1,7 @@
 import pytest
 
 from lab.bench.release import export_commit
-from lab.errors import LabError
+from lab.common.errors import LabError
 from tests.compatibility.pins import PEERS
 
 

@@ -8,12 +8,12 @@ import pytest
 
 from cli.errors import RequestRefused
 from cli.io.client import Client
-from lab.cluster import running_cluster
 from lab.deploy import supervisor
+from lab.deploy.cluster import running_cluster
 from lab.deploy.launch import Programs
 from lab.deploy.leaders import wait_for_leader
 from lab.deploy.worker_probe import running_on
-from lab.home import Home
+from lab.process.home import Home
 from lab.topology.topology import parse_topology
 from tests.compatibility.pins import SINCE_0_7, assert_kept, leaves
 from tests.live.cluster import THRESHOLD, wait_copying

@@ -111,7 +111,8 @@ def test_port_in_use_is_explained(cli, closed_port) -> None:
 def test_other_commands_do_not_import_the_web_server() -> None:
     script = (
         "import json, sys; from lab.__main__ import program; program(); "
-        "import lab.deploy.supervisor, lab.demo.runner; print(json.dumps(list(sys.modules)))"
+        "import lab.deploy.supervisor, lab.commands.demo.runner; "
+        "print(json.dumps(list(sys.modules)))"
     )
     done = subprocess.run([sys.executable, "-c", script], cwd=ROOT, capture_output=True, check=True)
 

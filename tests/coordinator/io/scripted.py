@@ -19,7 +19,7 @@ from coordinator.io.api.server import application
 from coordinator.io.driver import Driver
 from coordinator.io.program import serve_http
 from coordinator.store.interface import Store
-from lab import polling
+from lab.common import polling
 from protocol.errors import PeerUnreachable
 from protocol.installation import DEFAULT_INSTALLATION, Installation
 from protocol.io.clock import boottime

@@ -1,7 +1,7 @@
 import pytest
 
 from lab.bench.iperf import received_bytes_per_s
-from lab.errors import LabError
+from lab.common.errors import LabError
 
 
 def test_throughput_is_taken_from_the_receiver() -> None:

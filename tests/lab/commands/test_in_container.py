@@ -9,7 +9,7 @@ import rich.console
 from cli.errors import CliError
 from cli.io.runner import LiveRunner, invoke
 from lab.commands.program import program
-from lab.errors import LabError
+from lab.common.errors import LabError
 from tests.cli.fake_api import FakeApi, serving
 from tests.cli.invocation import PROGRAM  # noqa: F401 - opens the pipe that all event loops share
 

@@ -18,7 +18,7 @@ from cli.mistakes.help_words import respell_help
 from hvlab._paths import ROOT
 from lab.command_reference import walk
 from lab.commands.program import program
-from lab.errors import LabError
+from lab.common.errors import LabError
 from tests.cli.fake_api import FakeApi, serving
 from tests.cli.invocation import call
 

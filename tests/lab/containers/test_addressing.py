@@ -2,8 +2,8 @@ from ipaddress import IPv4Network
 
 import pytest
 
+from lab.common.errors import LabError
 from lab.containers.addressing import gateway, operators_subnet, unsupported_links
-from lab.errors import LabError
 from lab.topology.topology import builtin, parse_topology
 
 

@@ -9,10 +9,10 @@ import pytest
 import yaml
 
 from hvlab._paths import ROOT
+from lab.common.errors import LabError
 from lab.containers.complete_file import complete_document, compose_text, supervised_commands
 from lab.containers.compose_file import IMAGE, document
 from lab.containers.guests import guest_networks
-from lab.errors import LabError
 from lab.topology.topology import Vm, builtin, builtin_names, load_topology, parse_topology
 from tests.support.container_images import save_image
 

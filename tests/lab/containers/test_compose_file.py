@@ -5,12 +5,12 @@ import yaml
 from typer.testing import CliRunner
 
 from lab.commands.program import program
+from lab.common.errors import LabError
 from lab.containers.complete_file import compose_text
 from lab.containers.compose_file import document
 from lab.containers.stores import NETWORK
 from lab.containers.wires import parse_shape, shaping_args
 from lab.deploy.san import lun_ids
-from lab.errors import LabError
 from lab.net.fabric.layout import DEFAULT_PORTS
 from lab.net.netns.shaping import shape
 from lab.topology.topology import builtin, builtin_names, load_topology, parse_topology

@@ -7,11 +7,11 @@ import pytest
 import yaml
 
 from hvlab._paths import ROOT
+from lab.common.errors import LabError
 from lab.console_host.extensions import not_applied_banners
 from lab.containers.complete_file import compose_text
 from lab.containers.edited_topology import hold_back, store_in_image, topology_to_start
 from lab.deploy.applied import not_applied, replace_topology
-from lab.errors import LabError
 from lab.topology.topology import load_topology
 
 SLOWER = ("10.0.2.0/24, rate: 1Gbit/s", "10.0.2.0/24, rate: 100Mbit/s")

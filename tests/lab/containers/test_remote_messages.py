@@ -5,6 +5,7 @@ from pathlib import Path
 import pytest
 
 from cli.errors import RequestRefused, error_json
+from lab.common.errors import LabError
 from lab.containers.remote import run_on_fabric
 from lab.containers.remote_messages import (
     PartialResult,
@@ -13,9 +14,8 @@ from lab.containers.remote_messages import (
     decode_request,
     encode,
 )
-from lab.errors import LabError
-from lab.home import Home
 from lab.net.fabric.loopback import Loopback
+from lab.process.home import Home
 from lab.topology.topology import parse_topology
 from lab.verify.chaos.storage.rounds import Outcome
 from lab.verify.scenarios.execution import Diverged, load_script, run_simulated

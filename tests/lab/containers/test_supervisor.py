@@ -10,7 +10,8 @@ from dataclasses import replace
 
 import pytest
 
-from lab.cluster import make_topology
+from lab.common.errors import LabError
+from lab.common.polling import until
 from lab.containers.addressing import build_layout
 from lab.containers.record import empty_record, with_programs
 from lab.containers.shared_folder import (
@@ -21,11 +22,10 @@ from lab.containers.shared_folder import (
     socket_path,
 )
 from lab.containers.supervisor import Supervisor
-from lab.errors import LabError
+from lab.deploy.cluster import make_topology
 from lab.faults.process_ops import wait_for_states
-from lab.home import NEVER_STARTED, read_record, write_record
 from lab.net.fabric.layout import SUPERVISED
-from lab.polling import until
+from lab.process.home import NEVER_STARTED, read_record, write_record
 from lab.process.procfs import Process, is_running, send_signal
 from lab.process.spawn import kill
 from lab.topology.topology import dump_topology

@@ -4,9 +4,9 @@ from pathlib import Path
 
 import pytest
 
+from lab.common.errors import StartFailed
 from lab.deploy import in_use
 from lab.deploy.applied import read_applied
-from lab.errors import StartFailed
 from lab.topology.changes import compare, settings_of
 from lab.topology.topology import load_topology
 

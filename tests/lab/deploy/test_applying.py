@@ -7,9 +7,9 @@ import yaml
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
+from lab.common.polling import Poll
 from lab.deploy.applied import Applied
 from lab.deploy.applying import Applier
-from lab.polling import Poll
 from lab.topology.changes import settings_of
 from lab.topology.topology import parse_topology
 from tests.support.provisioning import Interrupted, InterruptingClient, lasting, provisioned

@@ -4,11 +4,11 @@ import re
 
 import pytest
 
-from lab.cluster import make_topology
+from lab.common.errors import LabError
 from lab.deploy.capacity import check_heartbeat_load, usable_processors
+from lab.deploy.cluster import make_topology
 from lab.deploy.form_cluster import bring_up
-from lab.errors import LabError
-from lab.home import Home
+from lab.process.home import Home
 
 
 @pytest.mark.parametrize(("nodes", "delay"), [(4, "50ms"), (16, "250ms"), (64, "1s")])

@@ -5,9 +5,9 @@ from pathlib import Path
 import pytest
 
 from cli.errors import Inconclusive
+from lab.common.errors import LabError, TopologyError
 from lab.deploy.clock_control import clock_path, create_clock, set_rate
-from lab.errors import LabError, TopologyError
-from lab.home import LabRecord, NodeRecord
+from lab.process.home import LabRecord, NodeRecord
 from lab.process.procfs import boot_id
 from lab.topology.topology import Topology, parse_topology
 from lab.topology.values import CLOCK_DRIFT

@@ -5,13 +5,13 @@ from pathlib import Path
 
 import pytest
 
+from lab.common.errors import StartFailed
 from lab.deploy import san as san_launching
 from lab.deploy.launch import Programs
 from lab.deploy.provisioning import cluster_request
-from lab.errors import StartFailed
-from lab.home import SanRecord
 from lab.net.fabric.layout import Ports
 from lab.net.fabric.loopback import lay_out
+from lab.process.home import SanRecord
 from lab.topology.topology import parse_topology
 
 LAB = """\

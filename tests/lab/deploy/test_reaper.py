@@ -3,8 +3,8 @@ from pathlib import Path
 import pytest
 
 from lab.deploy.reaper import Reaper
-from lab.home import Home
 from lab.net.fabric.loopback import Loopback
+from lab.process.home import Home
 from lab.topology.topology import parse_topology
 
 TOPOLOGY = parse_topology("name: lab\nnetworks: {lan: {subnet: 10.0.1.0/24}}\nnodes: {node1: {}}\n")

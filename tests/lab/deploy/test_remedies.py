@@ -14,10 +14,10 @@ from rich.console import Console
 from cli.io.client import Client
 from cli.io.runner import LiveRunner, invoke
 from lab.commands.program import program
+from lab.common.polling import until
 from lab.deploy.applied import Applied
 from lab.deploy.applying import Applier
 from lab.deploy.vm_remedies import find_renames
-from lab.polling import until
 from lab.topology.changes import settings_of
 from lab.topology.topology import parse_topology
 from tests.support.lab.advice import advised_commands

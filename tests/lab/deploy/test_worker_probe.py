@@ -18,7 +18,7 @@ from lab.deploy.worker_probe import (
     open_shared,
     workers,
 )
-from lab.home import LabRecord, NodeRecord
+from lab.process.home import LabRecord, NodeRecord
 from lab.process.procfs import Process, stat
 from protocol.io.kernel import memfd_create
 

@@ -8,7 +8,7 @@ import pytest
 from cli.errors import Inconclusive, UsageError
 from lab.faults.armed import armed
 from lab.faults.triggers import Trigger
-from lab.home import LabRecord
+from lab.process.home import LabRecord
 from protocol.io.breakpoints import FOLDER, report_hit
 from protocol.io.unix_path import short_path
 

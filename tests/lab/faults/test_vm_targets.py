@@ -3,13 +3,13 @@
 import pytest
 
 from cli.errors import UsageError
-from lab.errors import LabError
+from lab.common.errors import LabError
 from lab.faults.active import ActiveFaults
 from lab.faults.network import LinkFault, Partition
 from lab.faults.vm_targets import linux_vms
-from lab.home import LabRecord
 from lab.net.netns import records
 from lab.net.netns.cuts import describe_cut
+from lab.process.home import LabRecord
 
 HOSTS = ["node1", "node2"]
 ADDRESSES = {"db1": "10.0.1.254", "db2": "10.0.1.253", "db3": "10.0.1.252"}

@@ -1,8 +1,8 @@
 import pytest
 
-from lab.errors import LabError
+from lab.common.errors import LabError
 from lab.faults import witness_folders
-from lab.home import witness_path
+from lab.process.home import witness_path
 
 OFFLINE_NAMES = [".w is away", "w that is down"]
 

@@ -2,9 +2,9 @@
 
 import pytest
 
+from lab.common.errors import LabError, TopologyError
 from lab.containers.compose_file import document
 from lab.deploy.launch import Programs
-from lab.errors import LabError, TopologyError
 from lab.net.fabric.layout import Ports
 from lab.net.fabric.loopback import lay_out
 from lab.topology.changes import Kind, compare, settings_of

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from lab.errors import TopologyError
+from lab.common.errors import TopologyError
 from lab.topology.topology import Topology, dump_topology, parse_topology, topology_schema
 
 SMALL = """\

@@ -3,7 +3,7 @@
 import pytest
 
 from cli.errors import RequestRefused
-from lab.errors import TopologyError
+from lab.common.errors import TopologyError
 from lab.topology.topology import dump_topology, parse_topology
 from lab.verify.simulation.topology.api import run_client
 from lab.verify.simulation.topology.cluster import TopologyCluster

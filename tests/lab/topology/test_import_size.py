@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from lab.errors import TopologyError
+from lab.common.errors import TopologyError
 from lab.topology.importing.cluster import import_cluster
 from lab.topology.importing.collected import Cluster, Vm
 from lab.topology.marked_yaml import FILE_CHARS_MAX

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from agent.storage.csvfs.layout import plan_layout
-from lab.errors import TopologyError
+from lab.common.errors import TopologyError
 from lab.topology.importing.cluster import import_cluster
 from lab.topology.importing.collected import ENUMS, FILE_BYTES_MAX, load_collected
 from lab.topology.importing.processors import processor_model

@@ -5,7 +5,7 @@ import sys
 import pytest
 
 from agent.__main__ import parse_args
-from lab.errors import TopologyError
+from lab.common.errors import TopologyError
 from lab.topology.installation import agent_options
 from lab.topology.topology import builtin, dump_topology, parse_topology
 from protocol.installation import DEFAULT_INSTALLATION, Edition, Installation, Management

@@ -2,7 +2,7 @@
 
 import pytest
 
-from lab.errors import TopologyError
+from lab.common.errors import TopologyError
 from lab.topology.changes import compare, settings_of
 from lab.topology.topology import (
     builtin_text,

@@ -2,7 +2,7 @@
 
 import pytest
 
-from lab.errors import TopologyError
+from lab.common.errors import TopologyError
 from lab.topology.topology import dump_topology, parse_topology
 
 TEXT = """\

@@ -1,6 +1,6 @@
 import pytest
 
-from lab.errors import TopologyError
+from lab.common.errors import TopologyError
 from lab.topology.rules import rule_requests
 from lab.topology.topology import dump_topology, parse_topology
 

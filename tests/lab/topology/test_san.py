@@ -1,6 +1,6 @@
 import pytest
 
-from lab.errors import TopologyError
+from lab.common.errors import TopologyError
 from lab.topology.san import witness_lun
 from lab.topology.topology import builtin, dump_topology, parse_topology
 

@@ -5,7 +5,7 @@ import pytest
 from pydantic import ValidationError
 
 from hvlab._paths import ROOT
-from lab.errors import TopologyError
+from lab.common.errors import TopologyError
 from lab.topology.checks import check_machine
 from lab.topology.topology import (
     builtin,

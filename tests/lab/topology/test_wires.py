@@ -2,7 +2,7 @@ from ipaddress import IPv4Address
 
 import pytest
 
-from lab.errors import TopologyError
+from lab.common.errors import TopologyError
 from lab.topology.networks import Nic, addresses, nic
 from lab.topology.topology import Topology, dump_topology, parse_topology
 

@@ -23,8 +23,8 @@ from hvlab import Lab
 from hvlab._paths import child_environment
 from hvlab.errors import Refused, Unreachable
 from hvlab.io.api import Api
+from lab.common.polling import until
 from lab.deploy import etcd
-from lab.polling import until
 from protocol.errors import StoreError
 from protocol.io.tls import client_context
 from tests.conftest import open_descriptors

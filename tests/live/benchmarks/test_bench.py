@@ -6,7 +6,7 @@ import subprocess
 from pathlib import Path
 
 from cli.errors import EXIT_FAILED
-from lab.home import Home
+from lab.process.home import Home
 from lab.process.procfs import is_running
 from tests.live.cli import ROOT, WITHIN_S, Cli
 

@@ -5,8 +5,8 @@ import subprocess
 import pytest
 
 from hvlab import Refused, run_experiment
-from lab.home import Home
 from lab.net.netns import records
+from lab.process.home import Home
 from lab.process.procfs import is_running
 from tests.live.cli import Cli
 from tests.support import stock_kernel

@@ -4,8 +4,8 @@ import asyncio
 import json
 
 from lab.bench.cluster import history
+from lab.common.polling import until
 from lab.deploy.launch import Programs
-from lab.polling import until
 from protocol.io.log_rotation import old_log
 from tests.live.cli import Cli
 from tests.live.cluster import live_cluster

@@ -11,7 +11,7 @@ from agent.vm.io.fill import fill_memory
 from lab.bench.qemu.driver import measure_migration
 from lab.bench.qemu.guests import Qemu
 from lab.bench.qemu.qmp import MULTIFD, PLAIN, QemuConfig, QemuLoad
-from lab.errors import LabError
+from lab.common.errors import LabError
 from protocol.names import Fill
 
 SMALLEST_BYTES, LINUX_BYTES = 32 << 20, 128 << 20

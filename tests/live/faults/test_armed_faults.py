@@ -11,10 +11,10 @@ import pytest
 
 from cli.errors import CliError
 from hvlab import Refused
+from lab.common.polling import until
 from lab.faults.armed import armed
 from lab.faults.triggers import Trigger, on_trigger
-from lab.home import Home
-from lab.polling import until
+from lab.process.home import Home
 from protocol.event_ids import EventId
 from tests.live.winrm_clients import POWER_COMMANDS, assert_shadowed, pywinrm, winrm_lab
 from tests.support.pwsh import needs_pwsh

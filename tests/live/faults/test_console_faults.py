@@ -3,10 +3,10 @@
 import pytest
 
 from console.live.faults import FaultError, Observed, Target, TargetKind
-from lab.cluster import make_topology, running_cluster
 from lab.console_host.lab_faults import NO_RELAY, LabFaults
-from lab.home import Home
+from lab.deploy.cluster import make_topology, running_cluster
 from lab.net.netns import records
+from lab.process.home import Home
 from tests.live.cluster import live_cluster
 
 NODE2 = Target(TargetKind.NODE, "node2")

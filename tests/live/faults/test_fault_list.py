@@ -11,7 +11,7 @@ from hvlab import Inconclusive, Lab, NotSeen, Refused, Violated
 from hvlab._failure_report import sections
 from lab.deploy.worker_probe import workers
 from lab.faults.active import ActiveFaults
-from lab.home import read_record
+from lab.process.home import read_record
 from lab.process.procfs import descendants, stat
 
 TOPOLOGY = """\

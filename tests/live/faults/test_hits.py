@@ -7,8 +7,8 @@ import pytest
 
 from hvlab import Inconclusive, Lab
 from lab.containers.interfaces import Interfaces
-from lab.home import read_record
 from lab.net.netns.cuts import Cut
+from lab.process.home import read_record
 from lab.process.namespaces import run_in_namespace
 from lab.topology.topology import load_topology
 from tests.live.wires import needs_rights

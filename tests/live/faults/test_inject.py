@@ -5,15 +5,15 @@ from pathlib import Path
 
 import pytest
 
-from lab.cluster import Cluster, make_topology, running_cluster
-from lab.errors import LabError
+from lab.common.errors import LabError
+from lab.common.polling import Poll
+from lab.deploy.cluster import Cluster, make_topology, running_cluster
 from lab.faults.active import ActiveFaults
 from lab.faults.armed import armed
 from lab.faults.roles import resolve_targets
 from lab.faults.wires import faults as network_faults
-from lab.home import Home
 from lab.net.netns import records
-from lab.polling import Poll
+from lab.process.home import Home
 
 STRIKES = ("fast-clock", "oscillating-clock", "starve-cpu", "pause-agent", "stalled-readers")
 """None of them lasts as long as a lease, or hurts whoever has one."""

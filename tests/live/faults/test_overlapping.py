@@ -8,16 +8,16 @@ from dataclasses import dataclass, replace
 import pytest
 
 from hvlab import Lab
-from lab.cluster import make_topology
+from lab.deploy.cluster import make_topology
 from lab.faults import san_admin
 from lab.faults.active import ActiveFaults
 from lab.faults.live import create_fault
 from lab.faults.scope import HealScope
-from lab.home import LabRecord, NodeRecord, RelayRecord, read_record
 from lab.net.links.impairment import CLEAN
 from lab.net.netns import records
 from lab.net.relay.faults import NetworkPath
 from lab.net.relay.io.relay import Relay
+from lab.process.home import LabRecord, NodeRecord, RelayRecord, read_record
 from lab.process.procfs import boot_id, is_running, stat
 from lab.topology.networks import TrafficClass
 from lab.topology.topology import dump_topology

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
+from lab.common.polling import until
 from lab.faults import process_ops
-from lab.polling import until
 from lab.verify.checker.finding import Verdict
 from lab.verify.checker.invariants import check_record
 from lab.verify.checker.record import Attempt, Guest, Record, read_record

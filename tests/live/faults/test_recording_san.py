@@ -6,8 +6,8 @@ import os
 
 import pytest
 
-from lab.cluster import make_topology, running_cluster
-from lab.home import Home
+from lab.deploy.cluster import make_topology, running_cluster
+from lab.process.home import Home
 from lab.verify.checker.record import End
 from lab.verify.recording.live import LiveRecorder
 from san.io.write_log import write_log_files

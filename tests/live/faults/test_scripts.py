@@ -7,11 +7,11 @@ from pathlib import Path
 import pytest
 
 from agent.guests import MAX_STEP_PAGES
-from lab.cluster import ANY_PORT
-from lab.home import Home
+from lab.deploy.cluster import ANY_PORT
 from lab.net.clients.ssh import wait_for_ssh
 from lab.net.fabric.layout import Fabric
 from lab.net.netns.fabric import NetnsFabric
+from lab.process.home import Home
 from lab.verify.scenarios.execution import run_live, run_simulated
 from lab.verify.scenarios.judged.following import AT_END, Checkpoint
 from lab.verify.scenarios.lab_state import LabState

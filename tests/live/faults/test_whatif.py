@@ -4,8 +4,8 @@ import asyncio
 import math
 from pathlib import Path
 
-from lab.cluster import ANY_PORT
-from lab.home import Home
+from lab.deploy.cluster import ANY_PORT
+from lab.process.home import Home
 from lab.topology.topology import load_topology
 from lab.verify.scenarios.execution import check_expectations, run_live, run_simulated
 from lab.windows.whatif.answers import TIME_MARGIN, TIME_MARGIN_S, answer_cases

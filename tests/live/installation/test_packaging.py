@@ -320,7 +320,7 @@ from hvlab._paths import ROOT
 sys.path.insert(0, str(ROOT))
 from lab.bench.storage import initiators
 from lab.deploy.guard import guarded
-from lab.home import Home
+from lab.process.home import Home
 with guarded(Home(Path("home"))), initiators.run_san(Path()) as place:
     print(place.port)
 """

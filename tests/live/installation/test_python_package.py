@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from hvlab import Lab, NotSeen, Refused
-from lab.home import Home
-from lab.polling import until
+from lab.common.polling import until
+from lab.process.home import Home
 from lab.process.procfs import all_processes
 from tests.support import wheels
 

@@ -23,13 +23,13 @@ from lab.deploy.launch import Programs
 from lab.deploy.supervisor import start_lab, stop_lab
 from lab.faults.wires.faults import listeners, replace_all
 from lab.faults.wires.probing import Endpoint
-from lab.home import Home
 from lab.net.fabric.loopback import Loopback
 from lab.net.netns.cuts import Cut
 from lab.net.netns.fabric import NetnsFabric
 from lab.net.netns.relayed import is_relayed
 from lab.net.relay.plan import PROBES
 from lab.net.traffic import container_traffic, read_class_traffic, totals_by_class
+from lab.process.home import Home
 from lab.process.namespaces import run_in_namespace
 from lab.topology.topology import parse_topology
 

@@ -9,7 +9,7 @@ import statistics
 from dataclasses import dataclass
 from functools import partial
 
-from lab.errors import LabError
+from lab.common.errors import LabError
 from lab.net.netns.cuts import Cut
 from tests.live.links.fabrics import FABRICS
 from tests.live.links.traffic import Flow, run_traffic

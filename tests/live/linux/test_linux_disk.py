@@ -15,7 +15,7 @@ from asyncio.subprocess import DEVNULL, PIPE, STDOUT
 import pytest
 
 from hvlab import CommandFailed, Lab, Refused
-from lab.polling import until
+from lab.common.polling import until
 from tests.support.needs import needs_linux_guest, needs_program
 
 pytestmark = [needs_linux_guest, needs_program("ssh", "openssh-client")]

@@ -5,7 +5,7 @@ from ipaddress import ip_interface
 
 import pytest
 
-from lab.polling import until
+from lab.common.polling import until
 from tests.live.cli import WITHIN_S, Cli
 from tests.support.needs import needs_linux_guest, needs_program
 from tests.support.pwsh import PowerShell, needs_pwsh

@@ -7,7 +7,7 @@ import pytest
 from agent.memory.io.compare_tracker import COMPARE
 from agent.memory.io.dirty_tracker import KERNEL
 from agent.vm.qemu.io.probe import TRACKER_VARIABLE
-from lab.polling import until
+from lab.common.polling import until
 from protocol.traces.recording import read_recording
 from protocol.traces.trace import count_pages
 from tests.live.cli import Cli

@@ -16,7 +16,7 @@ from coordinator.store.io.etcd import EtcdStore
 from coordinator.store.io.etcd_gateway import AccessDenied, Credentials
 from coordinator.store.io.etcd_members import list_members
 from hvlab import Lab, Refused, Unreachable
-from lab.polling import Poll, until
+from lab.common.polling import Poll, until
 from lab.topology.topology import parse_topology
 from protocol.errors import StoreError
 from protocol.event_ids import EventId

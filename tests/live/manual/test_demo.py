@@ -6,7 +6,7 @@ from cli.io.terminal import Terminal
 from lab.commands.demo.report import Report
 from lab.commands.demo.runner import TOPOLOGY_FILE, run_on_lab
 from lab.commands.demo.steps import STEPS
-from lab.home import Home
+from lab.process.home import Home
 from lab.topology.topology import Timing, load_topology
 
 BUSY_MACHINE = Timing.model_validate({"delay": "250ms", "threshold": 20})

@@ -6,10 +6,10 @@ from pathlib import Path
 import pytest
 
 from cli.errors import RequestRefused
-from lab.cluster import Data, make_topology, running_cluster
+from lab.common.polling import until
+from lab.deploy.cluster import Data, make_topology, running_cluster
 from lab.deploy.supervisor import kill_node, restart_node
-from lab.home import Home
-from lab.polling import until
+from lab.process.home import Home
 
 WHERE = "/nodes/node1/installation"
 

@@ -7,7 +7,7 @@ from subprocess import PIPE
 
 import pytest
 
-from lab.polling import until
+from lab.common.polling import until
 from protocol.event_ids import EventId
 from tests.live.cli import Cli
 from tests.support.needs import needs_program

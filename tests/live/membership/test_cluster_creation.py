@@ -6,14 +6,14 @@ from pathlib import Path
 import pytest
 
 from cli.io.client import Client
-from lab.cluster import ANY_PORT
 from lab.containers.bootstrap import form_at, form_once
 from lab.containers.demo import hvlab
 from lab.containers.readiness import until_ready
 from lab.deploy.applied import replace_topology
+from lab.deploy.cluster import ANY_PORT
 from lab.deploy.launch import Programs
 from lab.deploy.supervisor import start_lab, stop_lab
-from lab.home import Home
+from lab.process.home import Home
 from lab.topology.topology import parse_topology
 
 pytestmark = pytest.mark.live

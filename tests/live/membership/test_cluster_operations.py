@@ -5,9 +5,9 @@ import json
 import pytest
 
 from cli.errors import RequestRefused
-from lab.cluster import running_cluster
-from lab.home import Home
-from lab.polling import until
+from lab.common.polling import until
+from lab.deploy.cluster import running_cluster
+from lab.process.home import Home
 from lab.topology.topology import parse_topology
 
 pytestmark = pytest.mark.live

@@ -5,9 +5,9 @@ from typing import Any
 
 from cli.errors import RequestRefused
 from cli.io.client import Client
-from lab.cluster import Cluster, make_topology, running_cluster
-from lab.home import Home
-from lab.polling import until
+from lab.common.polling import until
+from lab.deploy.cluster import Cluster, make_topology, running_cluster
+from lab.process.home import Home
 from tests.live.cluster import THRESHOLD
 
 SOON = {"delay_s": 0.25, "threshold": THRESHOLD}

@@ -5,9 +5,9 @@ from pathlib import Path
 import pytest
 
 from cli.errors import RequestRefused
-from lab.cluster import Cluster, Data
+from lab.common.polling import until
+from lab.deploy.cluster import Cluster, Data
 from lab.deploy.supervisor import kill_node, kill_san, restart_node, restart_san
-from lab.polling import until
 from tests.live.cluster import FAILOVER_S, live_cluster
 
 pytestmark = pytest.mark.live

@@ -9,13 +9,13 @@ import aiohttp
 from cli.io.client import Client
 from coordinator.store.interface import Put, StaleTerm, Txn
 from coordinator.store.io.etcd import EtcdStore
-from lab.cluster import Cluster, Data
+from lab.common.polling import until
+from lab.deploy.cluster import Cluster, Data
 from lab.deploy.leaders import leader, wait_for_leader
 from lab.deploy.supervisor import kill_coordinator, kill_store
 from lab.deploy.worker_probe import running_on
 from lab.faults.process_ops import pause, unpause
-from lab.home import CoordinatorRecord, LabRecord
-from lab.polling import until
+from lab.process.home import CoordinatorRecord, LabRecord
 from lab.process.procfs import is_running
 from tests.live.cluster import live_cluster, wait_copying
 from tests.support.needs import needs_program

@@ -5,7 +5,7 @@ import json
 
 import pytest
 
-from lab.polling import until
+from lab.common.polling import until
 from lab.verify.chaos.storage.disks import readable_entries
 from lab.verify.chaos.storage.evidence import check_chain
 from tests.live.cli import Cli

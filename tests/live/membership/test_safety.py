@@ -5,7 +5,8 @@ import sqlite3
 from contextlib import closing
 from pathlib import Path
 
-from lab.cluster import Cluster
+from lab.common.polling import Poll, until
+from lab.deploy.cluster import Cluster
 from lab.deploy.supervisor import (
     kill_coordinator,
     kill_node,
@@ -14,8 +15,7 @@ from lab.deploy.supervisor import (
     signal_node,
 )
 from lab.deploy.worker_probe import WorkerProbe, running_on, workers
-from lab.home import LabRecord
-from lab.polling import Poll, until
+from lab.process.home import LabRecord
 from protocol.io.clock import boottime
 from tests.live.cluster import FAILOVER_S, LEASE_S, live_cluster, wait_copying
 

@@ -7,13 +7,13 @@ from typing import Any
 
 from cli.io.client import Client
 from coordinator.validation.storage import LATENCY_WARNING_S
-from lab.cluster import ANY_PORT
+from lab.common.polling import until
+from lab.deploy.cluster import ANY_PORT
 from lab.deploy.launch import Programs
 from lab.deploy.leaders import leading_api
 from lab.deploy.provisioning import Provisioner
 from lab.deploy.supervisor import start_lab, stop_lab
-from lab.home import Home
-from lab.polling import until
+from lab.process.home import Home
 from lab.topology.topology import parse_topology
 
 TOPOLOGY = """

@@ -2,8 +2,8 @@
 
 from pathlib import Path
 
-from lab.cluster import Data
-from lab.polling import until
+from lab.common.polling import until
+from lab.deploy.cluster import Data
 from tests.live.cluster import live_cluster
 
 MB = 10**6

@@ -1,7 +1,7 @@
 """The memory map of a real migration, through pre-copy and post-copy."""
 
 from cli.errors import RequestRefused
-from lab.polling import Poll
+from lab.common.polling import Poll
 from tests.live.cluster import live_cluster
 from tests.support.needs import needs_kernel_tracking
 

@@ -1,11 +1,11 @@
 import sys
 from pathlib import Path
 
-from lab.cluster import Cluster, Data
+from lab.common.polling import until
+from lab.deploy.cluster import Cluster, Data
 from lab.deploy.launch import Programs
 from lab.deploy.worker_probe import count_open_files, running_on
-from lab.home import LabRecord
-from lab.polling import until
+from lab.process.home import LabRecord
 from tests.live.cluster import live_cluster
 
 DROPPING = Programs(agent=(sys.executable, "-m", "tests.live.dropping_agent"))

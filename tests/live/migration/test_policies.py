@@ -2,8 +2,8 @@
 
 from pathlib import Path
 
-from lab.cluster import Cluster, Data
-from lab.polling import until
+from lab.common.polling import until
+from lab.deploy.cluster import Cluster, Data
 from tests.live.cluster import live_cluster
 
 GUEST = "uniform:rate=30MB/s,set=8MiB"

@@ -7,11 +7,11 @@ import pytest
 
 from agent.migration.source import DIGEST_MISMATCH
 from cli.errors import RequestRefused
-from lab.cluster import Cluster, Data
+from lab.common.polling import until
+from lab.deploy.cluster import Cluster, Data
 from lab.deploy.launch import Programs
 from lab.deploy.supervisor import kill_node
 from lab.deploy.worker_probe import running_on
-from lab.polling import until
 from tests.live.cluster import FAILOVER_S, live_cluster
 from tests.support.needs import needs_kernel_tracking
 

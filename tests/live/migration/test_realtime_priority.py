@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from agent.events import GuestPaused
-from lab.polling import until
+from lab.common.polling import until
 from lab.process.procfs import Process, descendants
 from protocol.io.realtime import can_boost
 from protocol.names import Hold, Workload

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from lab.cluster import Cluster, running_cluster
-from lab.home import Home
-from lab.polling import until
+from lab.common.polling import until
+from lab.deploy.cluster import Cluster, running_cluster
+from lab.process.home import Home
 from lab.topology.topology import parse_topology
 from lab.verify.chaos.storage.disks import scan_entries
 from lab.verify.chaos.storage.evidence import LedgerEntry

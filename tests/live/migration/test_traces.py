@@ -7,7 +7,7 @@ from collections.abc import Iterator
 import pytest
 
 from cli.errors import EXIT_FAILED, EXIT_USAGE
-from lab.polling import until
+from lab.common.polling import until
 from protocol.traces.io.files import load_trace
 from tests.live.cli import Cli
 from tests.support.protocol.traces_files import FIXTURE

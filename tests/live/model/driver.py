@@ -16,7 +16,7 @@ from typing import ClassVar
 from cli.errors import EXIT_INCONCLUSIVE, CliError, NoApi
 from cli.io.client import Client
 from cli.paths import path
-from lab.polling import Poll
+from lab.common.polling import Poll
 from protocol.naming import file_name
 from protocol.windows.personalities import Feature, Personality
 from tests.live.model import names

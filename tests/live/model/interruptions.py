@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from shlex import quote
 
-from lab.polling import until
+from lab.common.polling import until
 from tests.live.model.driver import POLL_INTERVAL_S, SETTLE_TIMEOUT_S, Interruption, Lab
 
 

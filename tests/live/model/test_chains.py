@@ -2,7 +2,7 @@
 
 import pytest
 
-from lab.polling import until
+from lab.common.polling import until
 from tests.live.model.interruptions import Kill
 from tests.live.model.machine import running_lab
 from tests.live.model.operations import files, vms

@@ -11,14 +11,14 @@ from pathlib import Path
 import pytest
 
 from hvlab._paths import ROOT
-from lab.cluster import make_topology, running_cluster
+from lab.common.errors import LabError
+from lab.deploy.cluster import make_topology, running_cluster
 from lab.deploy.supervisor import kill_node, restart_node, stop_lab
-from lab.errors import LabError
 from lab.faults.wires import faults as network_faults
-from lab.home import Home
 from lab.net.netns import records
 from lab.net.netns.fabric import NetnsFabric
 from lab.net.netns.provision import used_interfaces_and_routes
+from lab.process.home import Home
 from lab.process.namespaces import (
     FOLDER,
     identity,
@@ -69,7 +69,7 @@ async def test_migration_uses_next_network_after_a_cut_and_teardown_leaves_nothi
 KILLED_IN_ITS_START = """
 import os, signal, sys
 from pathlib import Path
-from lab.home import Home
+from lab.process.home import Home
 from lab.net.netns import provision
 from lab.net.netns.fabric import NetnsFabric
 from lab.topology.topology import parse_topology
@@ -109,7 +109,7 @@ def test_leftovers_of_a_killed_start_are_reported_and_removed(home: Home) -> Non
 KILLED_BEHIND_ITS_START = """
 import asyncio, os, signal, sys
 from pathlib import Path
-from lab.home import Home
+from lab.process.home import Home
 from lab.deploy.launch import Programs
 from lab.net.netns.fabric import NetnsFabric
 from lab.deploy.supervisor import start_lab

@@ -8,9 +8,9 @@ import pytest
 
 from lab.deploy.supervisor import start_lab, stop_lab
 from lab.faults.wires.faults import build_cuts, build_slowdowns, cut, replace_all
-from lab.home import Home, LabRecord, read_record
 from lab.net.fabric.layout import DEFAULT_PORTS, Layout
 from lab.net.netns.fabric import NetnsFabric
+from lab.process.home import Home, LabRecord, read_record
 from lab.process.namespaces import list_namespaces, run_in_namespace
 from lab.process.procfs import is_running
 from tests.live.wires import connected, needs_rights, wires

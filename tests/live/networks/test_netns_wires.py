@@ -9,7 +9,6 @@ import time
 import pytest
 
 from lab.faults.wires.probing import Endpoint, Probe
-from lab.home import Home
 from lab.net.fabric.layout import DEFAULT_PORTS
 from lab.net.links.impairment import Impairment
 from lab.net.netns import records
@@ -17,6 +16,7 @@ from lab.net.netns.cuts import Cut, rules
 from lab.net.netns.nftables import replace
 from lab.net.netns.plan import port_of
 from lab.net.relay.plan import PROBE_PORT
+from lab.process.home import Home
 from lab.topology.topology import Topology
 from tests.live.wires import connected, filled, made, needs_rights, received, socket_in, wires
 

@@ -8,12 +8,12 @@ from pathlib import Path
 import pytest
 
 from agent.network.tcp_state import ECHO_PORT
-from lab.cluster import running_cluster
 from lab.commands.clients import run_clients
+from lab.deploy.cluster import running_cluster
 from lab.deploy.launch import Programs
 from lab.deploy.supervisor import kill_node
-from lab.home import Home
 from lab.net.clients.clients import close, open_tcp_clients, run_load
+from lab.process.home import Home
 from lab.topology.topology import parse_topology
 from protocol.guest_ports import client_port
 

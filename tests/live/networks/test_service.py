@@ -15,14 +15,14 @@ from typing import Any
 
 import pytest
 
-from lab.cluster import Cluster, running_cluster
 from lab.commands.clients import run_clients
+from lab.common.polling import until
+from lab.deploy.cluster import Cluster, running_cluster
 from lab.deploy.launch import Programs
 from lab.deploy.supervisor import kill_node
-from lab.home import Home
 from lab.net.clients.clients import Client, close, open_tcp_clients, run_load
 from lab.net.netns.fabric import NetnsFabric
-from lab.polling import until
+from lab.process.home import Home
 from lab.process.namespaces import run_in_namespace
 from lab.topology.topology import Topology, parse_topology
 from tests.live.wires import needs_rights

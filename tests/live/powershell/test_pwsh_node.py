@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from cli.pwsh.io.install import find_pwsh
-from lab.home import locked
+from lab.process.home import locked
 from tests.live.cli import WITHIN_S, Cli
 from tests.support.pwsh import PowerShell, needs_pwsh
 from tests.support.unprivileged import unprivileged

@@ -10,11 +10,11 @@ from pathlib import Path
 import psutil
 import pytest
 
-from lab.cluster import ANY_PORT, make_topology
+from lab.deploy.cluster import ANY_PORT, make_topology
 from lab.deploy.launch import Programs
 from lab.deploy.supervisor import start_lab, stop_lab
 from lab.deploy.worker_probe import pss_bytes
-from lab.home import Home
+from lab.process.home import Home
 from lab.process.procfs import descendants
 from tests.live.cluster import live_cluster
 

@@ -6,9 +6,9 @@ import sys
 from pathlib import Path
 
 from lab.bench.experiment.probe import Probe, resident
-from lab.cluster import Cluster, Data
+from lab.common.polling import until
+from lab.deploy.cluster import Cluster, Data
 from lab.deploy.launch import Programs
-from lab.polling import until
 from lab.process.procfs import Process
 from tests.live.cluster import live_cluster
 

@@ -17,11 +17,11 @@ from hvlab._paths import FORK_SERVER_VARIABLE, child_environment
 from hvlab.io.command import BATCH
 from hvlab.io.fork_server import REQUEST_BYTES_MAX, UNKNOWN_EXIT_CODE, try_fork, use_fork_server
 from hvlab.io.processes import PipedChild, kill_group
-from lab.cluster import ANY_PORT, make_topology
+from lab.common.errors import LabError
+from lab.common.polling import until
+from lab.deploy.cluster import ANY_PORT, make_topology
 from lab.deploy.supervisor import kill_node, restart_node, start_lab, stop_lab
-from lab.errors import LabError
-from lab.home import Home, read_record
-from lab.polling import until
+from lab.process.home import Home, read_record
 from lab.process.procfs import is_running, stat, with_variable
 from lab.process.spawn import kill
 from tests.live.cli import ROOT

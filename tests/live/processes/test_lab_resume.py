@@ -16,8 +16,8 @@ import pytest
 
 from agent.guests.checksummed_blocks import ENTRY, parse_block
 from cli.io.client import Client
-from lab.home import write_record
-from lab.polling import Poll
+from lab.common.polling import Poll
+from lab.process.home import write_record
 from lab.process.procfs import descendants, is_running, send_signal
 from lab.process.spawn import kill
 from tests.compatibility.pins import ROOT, unpack_files

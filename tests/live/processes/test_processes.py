@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from lab.common.errors import LabError, LabExists, LabRunning, StartFailed, UnknownNode
 from lab.deploy.launch import Programs
 from lab.deploy.reaper import Reaper, reap_orphans
 from lab.deploy.supervisor import (
@@ -22,10 +23,9 @@ from lab.deploy.supervisor import (
     start_lab,
     stop_lab,
 )
-from lab.errors import LabError, LabExists, LabRunning, StartFailed, UnknownNode
-from lab.home import Home, LabRecord, locked, update_record
 from lab.net.fabric.layout import Ports
 from lab.net.fabric.loopback import Loopback
+from lab.process.home import Home, LabRecord, locked, update_record
 from lab.process.procfs import descendants, is_running
 from lab.process.procfs import stat as process_stat
 from lab.topology.topology import parse_topology
@@ -292,7 +292,7 @@ async def test_a_restarted_coordinator_listens_where_it_did(home: Home, lab: Lab
 async def test_a_lab_outlives_its_launcher_and_can_still_print(home: Home) -> None:
     script = f"""
 import asyncio, sys
-from lab.home import Home
+from lab.process.home import Home
 from lab.net.fabric.layout import Ports
 from lab.net.fabric.loopback import Loopback
 from lab.deploy.launch import Programs

@@ -14,7 +14,7 @@ import yaml
 
 from hvlab._paths import ROOT
 from hvlab.io.journal import JournalReader
-from lab.home import Home
+from lab.process.home import Home
 from tests.live.winrm_clients import POWER_COMMANDS, assert_shadowed, winrm_lab
 from tests.support.pwsh import needs_pwsh
 

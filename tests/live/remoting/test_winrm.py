@@ -17,7 +17,7 @@ from winrm.exceptions import WSManFaultError as WinrmFault
 
 from hvlab import Refused, ScriptFailed
 from hvlab.io.journal import JournalReader
-from lab.polling import until
+from lab.common.polling import until
 from lab.winrm import encryption
 from lab.winrm.faults import FaultKind
 from lab.winrm.io.service import SHELLS_MAX

@@ -14,8 +14,8 @@ from pypsrp.shell import Process, WinRS
 
 from cli.pwsh.io.install import find_pwsh
 from hvlab import WinrmEndpoint
-from lab.home import locked
-from lab.polling import until
+from lab.common.polling import until
+from lab.process.home import locked
 from tests.live.cli import WITHIN_S, Cli
 from tests.live.winrm_clients import (
     POWER_COMMANDS,

@@ -2,11 +2,11 @@
 
 import pytest
 
-from lab.cluster import running_cluster
+from lab.common.polling import until
+from lab.deploy.cluster import running_cluster
 from lab.deploy.form_vms import create_vms
 from lab.faults import process_ops
-from lab.home import Home
-from lab.polling import until
+from lab.process.home import Home
 from lab.topology.topology import parse_topology
 from tests.live.model.luns import DISK_BYTES, parse_ledger
 

@@ -4,11 +4,11 @@ from pathlib import Path
 
 import pytest
 
-from lab.cluster import Cluster, running_cluster
-from lab.errors import LabError
+from lab.common.errors import LabError
+from lab.common.polling import until
+from lab.deploy.cluster import Cluster, running_cluster
 from lab.faults import process_ops, san_admin
-from lab.home import Home, read_record
-from lab.polling import until
+from lab.process.home import Home, read_record
 from lab.process.procfs import is_running
 from lab.topology.topology import parse_topology
 

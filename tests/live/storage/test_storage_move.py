@@ -5,10 +5,10 @@ from typing import Any
 
 import pytest
 
-from lab.cluster import Cluster, running_cluster
+from lab.common.polling import until
+from lab.deploy.cluster import Cluster, running_cluster
 from lab.faults import process_ops
-from lab.home import Home
-from lab.polling import until
+from lab.process.home import Home
 from lab.topology.topology import parse_topology
 
 pytestmark = pytest.mark.live

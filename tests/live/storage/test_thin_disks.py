@@ -5,10 +5,10 @@ import resource
 import pytest
 
 from cli.render import tables
-from lab.cluster import running_cluster
+from lab.common.polling import until
+from lab.deploy.cluster import running_cluster
 from lab.faults import process_ops
-from lab.home import Home
-from lab.polling import until
+from lab.process.home import Home
 from lab.topology.topology import parse_topology
 from lab.verify.chaos.storage.disks import readable_entries
 from lab.verify.chaos.storage.evidence import check_chain

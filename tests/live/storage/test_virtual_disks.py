@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from lab.polling import until
+from lab.common.polling import until
 from tests.live.cli import Cli
 from tests.support.needs import needs_program
 from tests.support.pwsh import PowerShell, needs_pwsh

@@ -5,10 +5,10 @@ from pathlib import Path
 
 import pytest
 
-from lab.cluster import Cluster, running_cluster
+from lab.common.polling import until
+from lab.deploy.cluster import Cluster, running_cluster
 from lab.faults import process_ops, san_admin
-from lab.home import Home
-from lab.polling import until
+from lab.process.home import Home
 from lab.topology.topology import parse_topology
 from lab.verify.chaos.storage.disks import scan_entries
 from lab.verify.checker.identity import identify, with_vms_of_requests

@@ -11,9 +11,9 @@ import pytest
 
 from agent.network.tcp_state import HTTP_PORT
 from cli.errors import RequestRefused
-from lab.cluster import running_cluster
-from lab.home import Home
+from lab.deploy.cluster import running_cluster
 from lab.net.clients.clients import connect
+from lab.process.home import Home
 from lab.topology.topology import parse_topology
 from protocol.guest_ports import client_port
 from protocol.processors import DEFAULT_PROCESSOR

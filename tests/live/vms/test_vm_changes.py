@@ -2,9 +2,9 @@
 
 import pytest
 
-from lab.cluster import running_cluster
-from lab.home import Home
-from lab.polling import until
+from lab.common.polling import until
+from lab.deploy.cluster import running_cluster
+from lab.process.home import Home
 from lab.topology.topology import parse_topology
 
 pytestmark = pytest.mark.live

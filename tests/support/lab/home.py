@@ -1,8 +1,8 @@
-"""Shared set-up for tests of `lab/home.py`."""
+"""Shared set-up for tests of `lab/process/home.py`."""
 
 import os
 
-from lab.home import (
+from lab.process.home import (
     CoordinatorRecord,
     Home,
     LabRecord,

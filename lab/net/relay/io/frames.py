@@ -11,7 +11,7 @@ import socket
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from lab.errors import LabError
+from lab.common.errors import LabError
 from lab.net.fabric.layout import DEFAULT_PORTS
 from lab.net.links.link import Delivery
 from lab.net.netns.plan import port_of

@@ -13,7 +13,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from lab.errors import LabError
+from lab.common.errors import LabError
 from lab.net.fabric.layout import VmNetwork
 from lab.net.netns.relayed import relay_topology
 from lab.net.relay.faults import Fault, load

@@ -16,14 +16,14 @@ from pathlib import Path
 import uvloop
 
 from cli.docker_commands import FOLDER_VARIABLE as LAB_FOLDER_VARIABLE
-from lab.errors import LabError
-from lab.home import find_record
+from lab.common.errors import LabError
 from lab.net.vmswitch.config import GuestNetwork, control_path, read_networks, socket_path
 from lab.net.vmswitch.io.consoles import ConsolePort
 from lab.net.vmswitch.io.faults import FaultDriver
 from lab.net.vmswitch.io.links import read_messages, serve_worker
 from lab.net.vmswitch.io.network import AdapterPort, Segment
 from lab.net.vmswitch.ssh_key import ensure_key, public_path
+from lab.process.home import find_record
 from lab.process.namespaces import run_in_namespace
 from protocol.errors import BadFrame, ProtocolError
 from protocol.io import short_log

@@ -5,7 +5,7 @@ import contextlib
 from dataclasses import dataclass, field
 
 from cli.errors import CliError
-from lab.cluster import Cluster
+from lab.deploy.cluster import Cluster
 from lab.deploy.worker_probe import WorkerProbe, all_workers
 from lab.process.clock import steady_time
 from lab.process.procfs import stat

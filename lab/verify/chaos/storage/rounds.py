@@ -19,8 +19,8 @@ from agent.guests.ledger_log import WINDOW
 from agent.storage.csvfs.extents import BLOCK_BYTES
 from agent.storage.csvfs.layout import HEAD_BLOCKS
 from cli.errors import CliError
-from lab.errors import LabError
-from lab.polling import until
+from lab.common.errors import LabError
+from lab.common.polling import until
 from lab.topology.topology import Topology
 from lab.verify.chaos.episodes import Episodes, with_episodes
 from lab.verify.chaos.live_actions import MIGRATE, LiveAction

@@ -11,14 +11,14 @@ from typing import Any
 from cli.errors import EXIT_OK, CliError, Inconclusive, UsageError, error_json
 from hvlab._paths import child_environment
 from hvlab.io.command import BATCH, Command, in_thread
+from lab.common.polling import Poll
 from lab.faults.active import ActiveFaults
 from lab.faults.armed import FAULT_ERRORS, ArmedFault
 from lab.faults.impact import SLOWS
 from lab.faults.live import LIVE_FAULTS
 from lab.faults.options import parse_options, parse_trigger
-from lab.home import Home, LabRecord
-from lab.polling import Poll
 from lab.process.clock import STEADY_OFFSET_S, steady_time
+from lab.process.home import Home, LabRecord
 from lab.verify.checker.causes import AFTERMATH_S, Activity, CommandError
 from lab.verify.recording.fault_impacts import Layout, fault_impact
 from lab.verify.recording.faults import find_sides

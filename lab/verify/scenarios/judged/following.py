@@ -16,11 +16,11 @@ from functools import partial
 from cli.errors import CliError, Inconclusive, NoApi, RequestRefused
 from coordinator.migration.migrate_request import MigrateVm
 from coordinator.requests import Request
-from lab.cluster import Cluster
-from lab.errors import LabError
+from lab.common.errors import LabError
+from lab.common.polling import Poll, until
+from lab.deploy.cluster import Cluster
 from lab.faults import witness_folders
 from lab.faults.active import ActiveFaults
-from lab.polling import Poll, until
 from lab.topology.parts import WITNESS_KINDS as WITNESS_OF
 from lab.topology.topology import load_topology
 from lab.verify.scenarios.history import ExecutedCommand, History, undo_commands

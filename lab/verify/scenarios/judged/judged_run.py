@@ -8,13 +8,13 @@ from collections.abc import Awaitable, Callable, Iterator, Sequence
 from dataclasses import replace
 
 from cli.errors import CliError
-from lab.cluster import Cluster
-from lab.errors import LabError
+from lab.common.errors import LabError
+from lab.common.polling import Poll
+from lab.deploy.cluster import Cluster
 from lab.faults.active import ActiveFaults
-from lab.home import read_record
 from lab.net.relay.client import request_relay
-from lab.polling import Poll
 from lab.process.clock import steady_time
+from lab.process.home import read_record
 from lab.verify.checker.dependencies import find_dependencies
 from lab.verify.checker.disruptions import Disruption, find_disruptions, find_unobserved
 from lab.verify.checker.evidence import Evidence

@@ -12,14 +12,14 @@ from typing import Any
 
 from agent.validation.io.load import read_overload
 from cli.errors import EXIT_USAGE, CliError, Inconclusive, Interrupted
-from lab.cluster import Cluster, running_cluster
+from lab.common.errors import LabError, StartFailed
 from lab.containers.remote import Result, run_on_fabric
+from lab.deploy.cluster import Cluster, running_cluster
 from lab.deploy.form_cluster import keep_logs
-from lab.errors import LabError, StartFailed
 from lab.faults.condition import apply_faults
-from lab.home import Home
 from lab.net.fabric.layout import Fabric
 from lab.process.clock import steady_time
+from lab.process.home import Home
 from lab.topology.constants import CLOCK_RATES
 from lab.topology.topology import Topology
 from lab.verify.checker.invariants import check_record

@@ -6,9 +6,9 @@ from collections.abc import AsyncIterator
 
 from cli.errors import CliError
 from cli.io.client import Client
-from lab.cluster import Cluster
 from lab.deploy import worker_probe
-from lab.home import LabRecord
+from lab.deploy.cluster import Cluster
+from lab.process.home import LabRecord
 from lab.verify.recording.fault_impacts import Layout
 from lab.verify.recording.faults import layout_of
 from lab.verify.scenarios.conditions import StepReached

@@ -5,7 +5,7 @@ from functools import partial
 from pathlib import Path
 
 from cli.errors import UsageError
-from lab.errors import LabError
+from lab.common.errors import LabError
 from lab.net.fabric.layout import Fabric
 from lab.verify.scenarios.conditions import StepReached
 from lab.verify.scenarios.execution import (

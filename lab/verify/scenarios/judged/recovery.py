@@ -7,7 +7,7 @@ from typing import Any
 
 from cli.io.client import Client
 from lab.deploy import worker_probe
-from lab.home import LabRecord
+from lab.process.home import LabRecord
 from lab.verify.scenarios.judged.live_state import OFF_STATES
 from protocol.names import QuorumMode
 

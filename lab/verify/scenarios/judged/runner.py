@@ -6,10 +6,10 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 
 from cli.errors import CliError, Inconclusive
-from lab.cluster import Cluster
-from lab.errors import LabError
+from lab.common.errors import LabError
+from lab.common.polling import Poll
+from lab.deploy.cluster import Cluster
 from lab.net.clients.ssh import BOOT_TIMEOUT_S
-from lab.polling import Poll
 from lab.process.clock import steady_time
 from lab.verify.checker.disruptions import find_disruptions
 from lab.verify.checker.finding import Counterexample

@@ -5,10 +5,10 @@ import contextlib
 from collections.abc import AsyncIterator, Sequence
 
 from cli.io.client import Client
-from lab.cluster import Cluster
+from lab.common.errors import LabError
+from lab.deploy.cluster import Cluster
 from lab.deploy.leaders import wait_for_leader
 from lab.deploy.supervisor import COORDINATOR
-from lab.errors import LabError
 from lab.faults import process_ops
 from lab.faults.active import ActiveFaults
 from lab.faults.clocks import SkewClock

@@ -6,8 +6,8 @@ import math
 from dataclasses import replace
 from typing import Any
 
-from lab.cluster import THREE_NETWORKS, make_topology
-from lab.errors import LabError
+from lab.common.errors import LabError
+from lab.deploy.cluster import THREE_NETWORKS, make_topology
 from lab.topology.parts import WITNESS_KINDS
 from lab.topology.san import witness_lun
 from lab.topology.topology import Topology

@@ -11,11 +11,11 @@ from typing import Any
 from agent.vm.qemu.integration import LINE_BYTES_MAX, IntegrationMonitor
 from cli.errors import NoApi
 from cli.io.client import Client
-from lab.cluster import Cluster
+from lab.common.errors import LabError
+from lab.common.polling import Poll
 from lab.deploy import worker_probe
-from lab.errors import LabError
+from lab.deploy.cluster import Cluster
 from lab.net.clients.ssh import BOOT_TIMEOUT_S
-from lab.polling import Poll
 from lab.process.clock import steady_time
 from lab.process.procfs import is_frozen, stat
 from lab.verify.scenarios.conditions import Observation

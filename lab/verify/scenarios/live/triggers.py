@@ -5,9 +5,9 @@ from collections.abc import AsyncIterator
 
 from agent.migration.source import commit_request_log_text
 from cli.errors import NoApi
-from lab.cluster import Cluster
-from lab.errors import LabError
-from lab.polling import until
+from lab.common.errors import LabError
+from lab.common.polling import until
+from lab.deploy.cluster import Cluster
 from lab.verify.scenarios.conditions import evaluate
 from lab.verify.scenarios.live.faults import LiveFaults
 from lab.verify.scenarios.live.observe import LabObserver

@@ -9,10 +9,10 @@ from agent.io.program import build_config
 from agent.vm.io.isos import IsoFiles
 from cli.io.client import Client
 from coordinator.config import Network
+from lab.common.errors import LabError
 from lab.deploy.launch import ROLE_NUMBERS, Programs
 from lab.deploy.provisioning import Provisioner, cluster_request
 from lab.deploy.san import lun_ids
-from lab.errors import LabError
 from lab.net.fabric.layout import DEFAULT_PORTS, Layout
 from lab.topology.isos import has_iso
 from lab.topology.networks import addresses

@@ -6,8 +6,8 @@ from dataclasses import dataclass
 
 from cli.errors import CliError, Inconclusive
 from cli.paths import path
-from lab.cluster import Cluster
-from lab.errors import LabError
+from lab.common.errors import LabError
+from lab.deploy.cluster import Cluster
 from lab.faults.armed import ArmedFault, armed
 from lab.faults.breakpoints import BOOT, Hit, Reply, listening
 from lab.faults.triggers import Trigger, on_trigger

@@ -6,8 +6,8 @@ from typing import Self
 
 from cli.paths import path
 from hvlab.calls import Call
+from lab.common.polling import until
 from lab.faults.power import NodePower
-from lab.polling import until
 from lab.topology.san import witness_lun
 from lab.topology.topology import Topology
 from lab.windows.rehearsal.faults.case import Case, Excuses, cases_at_calls

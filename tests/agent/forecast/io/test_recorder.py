@@ -8,7 +8,7 @@ from agent.actions import SendRound
 from agent.events import Connected, QueryAnswered, ReserveDone, RoundSent
 from agent.forecast.io.recorder import RECORDINGS_MAX, Recorder
 from agent.vm.io.instance import VmInstance
-from lab.polling import until
+from lab.common.polling import until
 from protocol.messages import ReadRecording, RecordWrites
 from protocol.names import ClusterId, Epoch, Fill, Incarnation, Term, Workload
 from protocol.traces.recording import read_recording

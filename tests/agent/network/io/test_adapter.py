@@ -20,8 +20,8 @@ from agent.guests.service import ConnectionPages, Service
 from agent.memory.io.guest_memory import VmMemory
 from agent.network.tcp_state import serialize_connections
 from hvlab._paths import ROOT
-from lab.home import Home
 from lab.net.fabric.layout import Layout
+from lab.process.home import Home
 from lab.process.namespaces import run_in_namespace
 from lab.topology.topology import parse_topology
 from protocol.names import VmName, Workload

@@ -8,7 +8,7 @@ import pytest
 from agent.events import VmFailed
 from agent.guests.writers import check_wave
 from agent.vm.spec_events import ApplySpec, SpecApplied
-from lab.polling import Poll
+from lab.common.polling import Poll
 from protocol.names import Fill, Hold, Workload
 from tests.agent.io.machine import VM, E, spec_of, with_guest
 from tests.support.agent.vm_registry import machine

@@ -6,7 +6,7 @@ from agent.vm.qemu.io.console_log import LOG_BYTES_MAX, ConsoleLog
 from agent.vm.qemu.program_exit import describe_exit
 from agent.vm.qemu.program_output import BOOTED, RESTORED, program_output
 from lab.commands.program_output import read_output
-from lab.errors import LabError
+from lab.common.errors import LabError
 from protocol.processors import PROCESSORS
 
 STARTS = b"hvlab: the program starts\n"

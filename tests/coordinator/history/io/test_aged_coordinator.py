@@ -12,7 +12,7 @@ from coordinator.store.io.etcd import EtcdStore
 from coordinator.store.io.sqlite import SqliteStore
 from coordinator.store.recent_attempts import RECENT_MAX
 from coordinator.store.rows import ATTEMPTS, COUNTER, EVENTS, CounterRow
-from lab.polling import until
+from lab.common.polling import until
 from protocol.io.clock import boottime
 from tests.coordinator.history.records import completed, failed, put, write
 from tests.coordinator.io.scripted import ScriptedAgent, coordinator

@@ -17,7 +17,7 @@ from coordinator.store.io.etcd import EtcdStore
 from coordinator.store.io.etcd_gateway import COMPACTION, AccessDenied, Credentials, Gateway
 from coordinator.store.recent_attempts import RECENT_MAX
 from coordinator.store.rows import COUNTER, CounterRow, attempt_key
-from lab.polling import until
+from lab.common.polling import until
 from protocol.errors import StoreError
 from protocol.io.clock import boottime
 from tests.coordinator.history.records import completed, put, write

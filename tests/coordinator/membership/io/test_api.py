@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from coordinator.membership.io.schemas import Property
-from lab.polling import until
+from lab.common.polling import until
 from tests.coordinator.io.scripted import ScriptedAgent, check_shape, coordinator, form_three_nodes
 
 

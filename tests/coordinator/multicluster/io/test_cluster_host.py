@@ -14,7 +14,7 @@ from coordinator.io.api.server import application
 from coordinator.io.program import serve_http
 from coordinator.multicluster.io.cluster_host import ClusterHost
 from coordinator.multicluster.io.slot import StandaloneDriver
-from lab import polling
+from lab.common import polling
 from lab.verify.simulation.store import MemoryStore
 from protocol.io.clock import boottime
 from protocol.io.link import serve_links

@@ -20,7 +20,7 @@ from lab.bench.experiment.failover_bounds import (
     running_bound_s,
     view_bound_s,
 )
-from lab.cluster import make_topology
+from lab.deploy.cluster import make_topology
 from protocol.names import QuorumMode, Timing
 
 MAJORITY = Case(QuorumMode.NODE_MAJORITY, 3, Victim.ANY)

@@ -6,7 +6,7 @@ from lab.bench.experiment.design import load_experiment
 from lab.bench.experiment.labs import OWN_LAB
 from lab.bench.experiment.report import draw_plot, gaps
 from lab.bench.experiment.runner import check_can_run
-from lab.errors import TopologyError
+from lab.common.errors import TopologyError
 from lab.faults.live import LIVE_FAULTS
 from tests.support.lab.experiment_design import load
 

@@ -9,7 +9,7 @@ from lab.bench.experiment.conditions import USUAL, Conditions
 from lab.bench.experiment.labs import OWN_LAB, lab_topology
 from lab.bench.experiment.runner import check_can_run
 from lab.bench.experiment.theory import PAYLOAD_SHARE, available_rate, bottleneck, expected_copy_s
-from lab.errors import TopologyError
+from lab.common.errors import TopologyError
 from protocol.links import ClassSettings, NetworkLinks
 from tests.support.lab.experiment_design import load
 

@@ -4,7 +4,7 @@ import pytest
 
 from lab.bench.experiment.design import load_experiment
 from lab.bench.experiment.report import conditions, summary
-from lab.errors import TopologyError
+from lab.common.errors import TopologyError
 from tests.support.lab.experiment_design import load
 
 

@@ -12,7 +12,7 @@ from lab.bench.experiment.report import draw_plot, gaps, summary
 from lab.bench.experiment.results import write_results
 from lab.bench.experiment.runner import describe_run
 from lab.bench.experiment.saved import Saved, read_saved, upgraded
-from lab.errors import LabError
+from lab.common.errors import LabError
 from tests.support.lab.experiment_design import load
 from tests.support.lab.experiment_runs import around, runs_of
 

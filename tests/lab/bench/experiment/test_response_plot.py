@@ -3,7 +3,7 @@
 import pytest
 
 from lab.bench.experiment.response_plot import create_timeline, response_sections
-from lab.errors import TopologyError
+from lab.common.errors import TopologyError
 from lab.verify.checker.disruptions import Disruption
 from tests.support.lab.experiment_design import load
 

@@ -12,7 +12,7 @@ from lab.bench.experiment.identity import as_begun, start_entry
 from lab.bench.experiment.labs import OWN_LAB
 from lab.bench.experiment.runner import run_experiment
 from lab.bench.experiment.saved import read_saved
-from lab.errors import TopologyError
+from lab.common.errors import TopologyError
 
 FINGERPRINTS_OF_F40A36FA = {
     "compression": "7cfe1f905892dbb413c413d28de02046075ac5b89457c504873a74751921fb52",

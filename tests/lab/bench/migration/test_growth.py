@@ -2,7 +2,7 @@ import pytest
 
 from lab.bench.experiment.testbed import Measurement
 from lab.bench.migration.growth import Series, goodput_rows, lag_rows, large_bytes
-from lab.errors import LabError
+from lab.common.errors import LabError
 
 GIB = 1 << 30
 

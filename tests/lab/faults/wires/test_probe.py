@@ -3,10 +3,10 @@ from pathlib import Path
 
 import pytest
 
-from lab.errors import LabError
+from lab.common.errors import LabError
 from lab.faults.wires.probe import select_probes
-from lab.home import LabRecord, NodeRecord
 from lab.net.links.impairment import Impairment
+from lab.process.home import LabRecord, NodeRecord
 from lab.topology.networks import TrafficClass
 
 TOPOLOGY = """

@@ -5,11 +5,11 @@ from pathlib import Path
 
 import pytest
 
-from lab.errors import LabError
-from lab.home import Home
+from lab.common.errors import LabError
 from lab.net.fabric.layout import Ports, VmNetwork
 from lab.net.fabric.loopback import Loopback, first_in_use, lay_out
 from lab.net.relay.plan import layout_listeners
+from lab.process.home import Home
 from lab.topology.networks import TrafficClass
 from lab.topology.topology import Topology, builtin, parse_topology
 

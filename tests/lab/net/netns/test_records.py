@@ -1,8 +1,8 @@
 from pathlib import Path
 
-from lab.home import Home
 from lab.net.netns import records
 from lab.net.netns.cuts import Cut
+from lab.process.home import Home
 
 MADE = records.Allocation(
     lab="tiny",

@@ -7,8 +7,8 @@ import pytest
 import typer
 
 from cli.errors import UsageError
-from lab.cluster import ANY_PORT
 from lab.commands.program import program
+from lab.deploy.cluster import ANY_PORT
 from lab.verify.scenarios.conditions import Observation, StepReached
 from lab.verify.scenarios.execution import find_reference, run_simulated
 from lab.verify.scenarios.expectations import Verdict

@@ -2,7 +2,7 @@
 
 import pytest
 
-from lab.errors import TopologyError
+from lab.common.errors import TopologyError
 from lab.topology.topology import parse_topology
 from lab.verify.scenarios.execution import run_simulated
 from lab.verify.scenarios.expectations import Verdict

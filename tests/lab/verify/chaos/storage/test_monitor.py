@@ -2,7 +2,7 @@
 
 from typing import cast
 
-from lab.cluster import Cluster
+from lab.deploy.cluster import Cluster
 from lab.verify.chaos.storage.monitor import LedgerMonitor
 
 

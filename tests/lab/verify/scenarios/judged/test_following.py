@@ -1,6 +1,6 @@
 import pytest
 
-from lab.errors import LabError
+from lab.common.errors import LabError
 from lab.verify.scenarios.judged.following import group_lines
 from lab.verify.scenarios.judged.runner import OnlineChecker
 from lab.verify.scenarios.live.observe import LabObserver

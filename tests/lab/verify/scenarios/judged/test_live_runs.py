@@ -1,6 +1,6 @@
 """A lab that does not start says nothing about the cluster, if time ran out."""
 
-from lab.errors import StartFailed
+from lab.common.errors import StartFailed
 from lab.verify.scenarios.judged.live_runs import explain_slow_start
 
 

@@ -2,7 +2,7 @@ from pathlib import Path
 
 import pytest
 
-from lab.errors import LabError
+from lab.common.errors import LabError
 from lab.verify.scenarios.execution import load_script
 from lab.verify.scenarios.live.lab import (
     check_container_support,

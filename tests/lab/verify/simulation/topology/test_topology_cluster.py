@@ -4,7 +4,7 @@ import pytest
 
 from cli.errors import RequestRefused
 from coordinator.migration.migrate_request import MigrateVm
-from lab.errors import TopologyError
+from lab.common.errors import TopologyError
 from lab.topology.isos import iso_files
 from lab.topology.topology import builtin, builtin_names, parse_topology
 from lab.verify.simulation.faults.catalog import cut_links

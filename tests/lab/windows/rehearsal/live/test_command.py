@@ -12,8 +12,8 @@ import junitparser
 import psutil
 import pytest
 
+from lab.common.polling import until
 from lab.deploy.doctor import user_namespace_problem
-from lab.polling import until
 from tests.live.cli import ROOT, Cli
 from tests.support.pwsh import needs_pwsh
 

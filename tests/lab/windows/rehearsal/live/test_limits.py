@@ -2,8 +2,8 @@
 
 import pytest
 
-from lab.cluster import make_topology
-from lab.home import Home
+from lab.deploy.cluster import make_topology
+from lab.process.home import Home
 from lab.windows.rehearsal.labs import new_cluster, prepare_machine
 from lab.windows.rehearsal.script_process import OUTPUT_BYTES_MAX
 from lab.windows.rehearsal.subject import load_program, load_script

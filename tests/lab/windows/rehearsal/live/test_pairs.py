@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from lab.home import Home
+from lab.process.home import Home
 from lab.topology.topology import parse_topology
 from lab.windows.rehearsal.judge import judge_clean
 from lab.windows.rehearsal.rehearsal import Rehearsal

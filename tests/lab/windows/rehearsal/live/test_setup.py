@@ -11,8 +11,8 @@ import psutil
 import pytest
 
 from cli.errors import UsageError
-from lab.home import Home
-from lab.polling import until
+from lab.common.polling import until
+from lab.process.home import Home
 from lab.process.procfs import descendants
 from lab.topology.topology import parse_topology
 from lab.windows.rehearsal.labs import SLOW_IN_USE_BYTES, new_cluster, shortened

@@ -5,8 +5,8 @@ import contextlib
 import pytest
 
 from cli.errors import RequestRefused
-from lab.home import Home
-from lab.polling import until
+from lab.common.polling import until
+from lab.process.home import Home
 from lab.topology.topology import parse_topology
 from lab.windows.rehearsal.faults.injector import Injector
 from lab.windows.rehearsal.faults.starting_states import (

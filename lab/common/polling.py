@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Self, TypeVar
 
-from lab.errors import LabError
+from lab.common.errors import LabError
 
 Result = TypeVar("Result")
 

@@ -37,7 +37,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, TypeVar
 
-from lab.errors import LabError, LabExists, LabRunning, NoSuchLab, UnknownNode
+from lab.common.errors import LabError, LabExists, LabRunning, NoSuchLab, UnknownNode
 from lab.process.procfs import Process, boot_id, is_running
 from protocol.json_text import parse_json
 from protocol.naming import resolve

@@ -10,18 +10,18 @@ from agent.vm.qemu.io.probe import probe_linux
 from cli.errors import NoLinuxImage, RequestRefused
 from cli.io.client import Client
 from cli.paths import path
+from lab.common.errors import LabError
+from lab.common.polling import until
 from lab.containers.shared_folder import shared_lab
 from lab.deploy.launch import Programs
 from lab.deploy.leaders import leading_api
 from lab.deploy.provisioning import Provisioner
 from lab.deploy.settling import until_new_lab_settled
 from lab.deploy.supervisor import start_lab, stop_lab
-from lab.errors import LabError
-from lab.home import Home, LabRecord
 from lab.net.fabric.layout import COMPOSE, Fabric, Ports
 from lab.net.fabric.loopback import Loopback
-from lab.polling import until
 from lab.process.clock import cluster_shift_s
+from lab.process.home import Home, LabRecord
 from lab.process.interrupts import uninterrupted
 from lab.topology.topology import Topology, load_topology, parse_topology
 from linux_image.io.cache import require_image

@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from lab.errors import LabError, LabExists, LabRunning, NoSuchLab, UnknownNode
-from lab.home import (
+from lab.common.errors import LabError, LabExists, LabRunning, NoSuchLab, UnknownNode
+from lab.process.home import (
     Home,
     read_record,
     update_record,

@@ -3,8 +3,8 @@ import itertools
 
 import pytest
 
-from lab.errors import LabError
-from lab.polling import Poll, until
+from lab.common.errors import LabError
+from lab.common.polling import Poll, until
 
 
 async def test_poll_yields_at_once_and_once_more_at_the_deadline():
