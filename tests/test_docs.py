@@ -14,8 +14,8 @@ import pytest
 import typer
 
 import cli.errors
-from lab import command_reference, diagrams
 from lab.__main__ import program
+from lab.manual import command_reference, diagrams
 from lab.verify.checker import invariants, record
 from tests.support import command_index
 

@@ -3,8 +3,8 @@
 The backends implement the faults under these names:
 
 * live: `lab.faults.live`, for commands, the console and scripts;
-* simulated: `lab.verify.simulation.faults` for seeds, `lab.verify.selftest.matrix.rows` for the matrix,
-  `lab.verify.scenarios.simulated.runner` for scripts.
+* simulated: `lab.verify.simulation.faults` for seeds, `lab.verify.selftest.matrix.rows` for the
+  matrix, `lab.verify.scenarios.simulated.runner` for scripts.
 
 Not every fault has both backends. The older spellings of scripts are in
 `lab.verify.scenarios.aliases`.

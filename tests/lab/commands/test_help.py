@@ -8,8 +8,8 @@ from typer.testing import CliRunner
 import hvlab
 from cli.app import SUBJECTS
 from hvlab._paths import ROOT
-from lab.command_reference import walk
 from lab.commands.program import program
+from lab.manual.command_reference import walk
 from protocol.vm_settings.table import GENERATED_SETTINGS
 
 

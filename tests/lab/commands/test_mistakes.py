@@ -16,9 +16,9 @@ from cli.mistakes.corrections import corrections
 from cli.mistakes.doubts import doubts
 from cli.mistakes.help_words import respell_help
 from hvlab._paths import ROOT
-from lab.command_reference import walk
 from lab.commands.program import program
 from lab.common.errors import LabError
+from lab.manual.command_reference import walk
 from tests.cli.fake_api import FakeApi, serving
 from tests.cli.invocation import call
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from lab import settings_reference
+from lab.manual import settings_reference
 from protocol.schema import BYTES_MAX
 from protocol.vm_settings.setting import Kind
 from protocol.vm_settings.table import DEFAULT_SETTINGS, SETTINGS, STORED_SETTINGS, StoredSettings
