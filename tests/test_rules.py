@@ -28,14 +28,13 @@ MAY_IMPORT = {
     "hvlab": set[str](),
     "lab": {"protocol", "linux_image", "agent", "coordinator", "san", "cli", "console", "hvlab"},
 }
-WINDOWS_SIDE = ("cli/pwsh", "lab/winrm", "lab/windows/rehearsal", "lab/windows/whatif")
+WINDOWS_SIDE = ("cli/pwsh", "lab/winrm", "lab/windows")
 MAY_IMPORT_WINDOWS_SIDE = (
     "cli/commands/powershell.py",
     "cli/io/runner.py",
     "cli/session.py",
     "lab/bench/cluster/whatif.py",
     "lab/bench/shell.py",
-    "lab/verify/chaos/campaign.py",
     "lab/commands/inventory.py",
     "lab/commands/verify/rehearse.py",
     "lab/commands/verify/whatif.py",
@@ -43,6 +42,7 @@ MAY_IMPORT_WINDOWS_SIDE = (
     "lab/containers/machine_image.py",
     "lab/deploy/doctor.py",
     "lab/deploy/winrm.py",
+    "lab/verify/chaos/campaign.py",
 )
 PURE = {"protocol", "linux_image", "agent", "coordinator", "san", "cli"}
 # The rest of the console is a web server.
@@ -260,6 +260,7 @@ def declared_modules(*extras: str) -> set[str]:
 def undeclared_imports(module: Module) -> Iterator[str]:
     """Users get what pyproject.toml declares, and not the lock file."""
     has_extras = any(module.path.is_relative_to(path) for path in MAY_IMPORT_EXTRAS)
+    has_extras &= not module.path.is_relative_to("lab/bench/experiment")
     declared = declared_modules("dev", "bench") if has_extras else declared_modules()
     known = {*declared, *sys.stdlib_module_names, *MAY_IMPORT, "tests", "_typeshed", "atheris"}
     for name in sorted({name.partition(".")[0] for name in imports(module)} - known):
@@ -429,6 +430,7 @@ def test_repository_follows_rule(rule: Rule) -> None:
 INVALID_EXAMPLES: list[tuple[Rule, str, str]] = [
     (undeclared_imports, "console/server/app.py", "import socketio"),
     (undeclared_imports, "lab/deploy/cluster.py", "from requests import get"),
+    (undeclared_imports, "lab/bench/experiment/design.py", "import pytest"),
     (forbidden_imports, "agent/membership/lease.py", "import coordinator.quorum.majority"),
     (forbidden_imports, "agent/membership/lease.py", "from coordinator import quorum"),
     (forbidden_imports, "agent/io/driver.py", "import lab"),
@@ -452,7 +454,7 @@ INVALID_EXAMPLES: list[tuple[Rule, str, str]] = [
     (checker_imports, "lab/verify/checker/copies.py", "import time"),
     (checker_imports, "lab/verify/checker/copies.py", "from lab.faults import live"),
     (checker_imports, "lab/faults/impact.py", "from lab.faults import live"),
-    (windows_imports, "lab/faults/live.py", "from lab import whatif"),
+    (windows_imports, "lab/faults/live.py", "from lab.windows import whatif"),
     (imported_tests, "tests/test_a.py", "from tests.test_b import helper"),
     (build_dependent_names, "cli/io/shell.py", "import os\nos.memfd_create('request')"),
     (build_dependent_names, "lab/kill.py", "from signal import pidfd_send_signal"),

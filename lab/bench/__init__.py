@@ -3,6 +3,7 @@
 Each result is relative to an interleaved baseline or a calculated bound. Start reading at `parts`.
 The benchmarks are in `migration`, `cluster`, `storage`, `linux` and `console`; `qemu` drives the
 QEMU baseline, and `report` renders the results. `guide` measures the guide's claims.
+`experiment` runs a user's own experiments.
 """
 
 import enum

@@ -16,7 +16,7 @@ from typing import Any
 import typer
 from typer.core import TyperGroup, TyperOption
 
-from lab.__main__ import program
+from lab.commands.program import program
 
 # Typer keeps the base classes of commands and parameters in a private package.
 Command = Any
@@ -165,7 +165,3 @@ def main() -> None:
         Path(sys.argv[1]).write_text(page(), encoding="utf-8")
     else:
         sys.stdout.write(page())
-
-
-if __name__ == "__main__":
-    main()

@@ -231,7 +231,3 @@ def main() -> None:
         return
     for name, render in DIAGRAMS.items():
         sys.stdout.write(f"<!-- printed: {name} -->\n{render()}<!-- end -->\n\n")
-
-
-if __name__ == "__main__":
-    main()

@@ -60,5 +60,5 @@ def render() -> str:
     return INTRODUCTION + _table("VMs", by_page) + _table("Hosts", HOST_SETTINGS.values())
 
 
-if __name__ == "__main__":
+def main() -> None:
     Path(sys.argv[1]).write_text(render())

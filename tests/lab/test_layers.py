@@ -2,52 +2,24 @@
 
 from tests.support.imports import import_graph
 
-# Folders and top-level modules, lowest first. Each may import itself and those before it.
+# Lowest first. A module may import its own layer and those before it. Its longest prefix counts.
 LAYERS = (
-    *(
-        "errors",
-        "polling",
-        "process",
-        "oci",
-        "home",
-        "topologies",
-        "incidents",
-        "topology",
-        "report",
-        "net",
-    ),
-    *("deploy", "hosts", "winrm", "cluster", "faults"),
-    *("checker", "simulation", "recording", "scenarios", "whatif", "rehearsal", "chaos"),
-    *(
-        "experiment",
-        "console_host",
-        "demo",
-        "completion",
-        "bench",
-        "selftest",
-        "commands",
-        "__main__",
-        "start",
-    ),
-    *("command_reference", "settings_reference"),
-    *("diagrams", "relay", "vmswitch", "exploration", "chaos_storage"),
+    *("common", "process", "oci", "topologies", "incidents", "topology", "report", "net"),
+    *("deploy", "hosts", "winrm", "faults", "console_host"),
+    *("verify.checker", "verify.simulation", "verify.recording", "verify.scenarios", "verify"),
+    *("windows.whatif", "windows", "bench.experiment", "bench", "verify.selftest"),
+    *("commands", "manual", "containers.folder_service", "containers.__main__"),
 )
-# One of the two ways to launch a lab. It is not inside `deploy/`, because compose files name its
-# modules.
-PART_OF = {"containers": "deploy"}
-COMPOSE_MAIN = "lab.containers.__main__"
-FOLDER_SERVICE = "lab.containers.folder_service"
-SELFTEST_ENTRY_POINTS = {
-    "lab.commands.verify.simulations",
-    "lab.exploration",
-}
 
 
 def layer(module):
-    name = "__main__" if module in (COMPOSE_MAIN, FOLDER_SERVICE) else module.split(".")[1]
-    name = PART_OF.get(name, name)
-    assert name in LAYERS, f"{module} is in no layer: add {name!r} to LAYERS"
-    return LAYERS.index(name)
+    """`containers` is the second way to deploy a lab. Compose files name it, so it stays apart."""
+    name = module.removeprefix("lab.")
+    prefixes = [prefix for prefix in LAYERS if f"{name}.".startswith(f"{prefix}.")]
+    if not prefixes and name.startswith("containers"):
+        return LAYERS.index("deploy")
+    assert prefixes or "." not in name, f"{module} is in no layer: add its folder to LAYERS"
+    return LAYERS.index(max(prefixes, key=len)) if prefixes else len(LAYERS)  # an entry point
 
 
 def test_no_module_imports_a_higher_layer():
@@ -55,7 +27,7 @@ def test_no_module_imports_a_higher_layer():
         (module, name)
         for module, imported in import_graph("lab").items()
         for name in imported
-        if module != "lab" and name.startswith("lab.") and layer(name) > layer(module)
+        if name.startswith("lab.") and layer(name) > layer(module)
     }
 
     assert upward == set()
@@ -69,4 +41,4 @@ def test_only_entry_points_import_the_self_tests():
         if name.startswith("lab.verify.selftest") and not module.startswith("lab.verify.selftest")
     }
 
-    assert importers == SELFTEST_ENTRY_POINTS
+    assert importers == {"lab.commands.verify.simulations", "lab.exploration"}

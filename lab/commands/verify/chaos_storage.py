@@ -36,7 +36,3 @@ def main(
     else:
         note(f"logs: {folder}")
     raise typer.Exit(code)
-
-
-if __name__ == "__main__":
-    typer.run(main)

@@ -1,4 +1,4 @@
-"""The relay's entry point: `python -m lab.relay --topology FILE --doors FILE --socket PATH`."""
+"""The relay's command line: `python -m lab.relay --topology FILE --doors FILE --socket PATH`."""
 
 import argparse
 import json
@@ -65,7 +65,3 @@ def main() -> int:
         sys.stderr.write(f"relay: {error}\n")
         return 1
     return 0
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -1,4 +1,4 @@
-"""The VM switch's entry point: `python -m lab.vmswitch LAB_FOLDER`.
+"""The VM switch's command line: `python -m lab.vmswitch LAB_FOLDER`.
 
 A worker runs it. It detaches at once, so that it survives the faults of that worker's node, and
 exits if the lab already has a switch.
@@ -49,7 +49,3 @@ def _run(folder: Path, *, ends_with_lab: bool) -> int:
     from lab.net.vmswitch.io.program import run
 
     return run(folder, ends_with_lab=ends_with_lab)
-
-
-if __name__ == "__main__":
-    sys.exit(main())

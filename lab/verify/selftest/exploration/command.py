@@ -1,7 +1,6 @@
 """`python -m lab.exploration`: explore scenarios with increasing bounds until the time limit."""
 
 import argparse
-import sys
 import time
 from collections.abc import Iterator
 from dataclasses import replace
@@ -87,10 +86,3 @@ def main() -> int:
             find_scenario(name), iter(range(args.deviations + 1)), until_s, args
         )
     return 0 if passed else 1
-
-
-if __name__ == "__main__":
-    try:
-        sys.exit(main())
-    except KeyboardInterrupt:
-        sys.exit("interrupted before completion")
