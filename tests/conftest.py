@@ -18,6 +18,7 @@ from hvlab._paths import PACKAGES
 from hvlab.io.fork_server import use_fork_server
 from lab.process.watchdog import use_watchdog
 from tests.support import costs, forking, scheduling, tiers
+from tests.support.failure_logs import ATTACHED, FailureLogs
 from tests.support.tiers import Tier
 from tests.support.time_limit import TimeLimit
 from tests.support.virtual_time import VirtualTimeLoop
@@ -25,10 +26,8 @@ from tests.support.virtual_time import VirtualTimeLoop
 pytest.register_assert_rewrite(*(f"tests.support.{name}" for name in (*PACKAGES, "live")))
 pytest.register_assert_rewrite("tests.live.model.sequences")
 
-FAILURE_LOGS = pytest.StashKey[list[Path]]()
 FAILED = pytest.StashKey[bool]()
 HAS_FORK_SERVER = pytest.StashKey[bool]()
-FAILURE_LOG_LINES = 200
 GC_THRESHOLD = 20_000
 """With the default of 700 in Python 3.11, the collector takes 7 % of the tests' time."""
 
@@ -86,6 +85,7 @@ def pytest_configure(config: pytest.Config) -> None:
     os.fork = forking.fork
     keep_until_exit(config, use_watchdog())
     config.pluginmanager.register(TimeLimit(config))
+    config.pluginmanager.register(FailureLogs())
     if not hasattr(config, "workerinput") and config.getoption("numprocesses", None):
         config.pluginmanager.register(costs.CostRecorder())
 
@@ -235,18 +235,10 @@ def _no_leak(request: pytest.FixtureRequest) -> Iterator[None]:
 
 @pytest.fixture
 def failure_logs(request: pytest.FixtureRequest) -> list[Path]:
-    """Append log files or folders to this list to see them in the report of a failed test."""
+    """Append log files or folders for the report of a failure. Those of labs are there anyway."""
     paths: list[Path] = []
-    request.node.stash[FAILURE_LOGS] = paths
+    request.node.stash[ATTACHED] = paths
     return paths
-
-
-def log_tails(path: Path) -> Iterator[tuple[str, str]]:
-    """Yield each attached log file with its last lines."""
-    files = sorted(path.rglob("*.log")) if path.is_dir() else [path]
-    for file in files:
-        lines = file.read_text(errors="replace").splitlines() if file.exists() else ["(no file)"]
-        yield str(file), "\n".join(lines[-FAILURE_LOG_LINES:])
 
 
 def is_rewritten(file: Path) -> bool:
@@ -279,11 +271,8 @@ def pytest_make_collect_report(
 def pytest_runtest_makereport(
     item: pytest.Item,
 ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
-    """Attach the logs to a failure report before the fixtures delete them."""
     report = yield
     fail_skip_in_ci(report)
     if report.failed:
         item.stash[FAILED] = True
-        for path in item.stash.get(FAILURE_LOGS, []):
-            report.sections.extend(log_tails(path))
     return report

@@ -44,6 +44,44 @@ async def test_fails_with_logs(failure_logs, tmp_path):
     assert False, "on purpose"
 """
 
+REMOVED_LABS = """
+import pytest
+from hvlab import Lab
+from lab.deploy.cluster import make_topology, running_cluster
+from lab.process.home import Home
+from tests.live.cli import Cli
+
+TOPOLOGY = "{name: t, networks: {lan: {subnet: 10.0.1.0/24}}, nodes: {a: {memory: 1GiB}}}\\n"
+
+def print_on_console(lab_folder, *words):
+    (lab_folder / "consoles").mkdir()
+    (lab_folder / "consoles/vm").write_text(" ".join(words))
+
+@pytest.fixture(scope="module")
+def shared(tmp_path_factory):
+    with Cli(tmp_path_factory.mktemp("shared"), TOPOLOGY).running() as cli:
+        yield cli
+
+def test_command(tmp_path):
+    with Cli(tmp_path, TOPOLOGY).running() as cli:
+        print_on_console(cli.home.folder("t"), "panic", "under the command")
+    assert False
+
+async def test_cluster(tmp_path):
+    async with running_cluster(make_topology(1), Home(tmp_path / "home")) as cluster:
+        print_on_console(cluster.lab.state_dir, "panic", "under the cluster")
+    assert False
+
+async def test_package():
+    async with Lab(topology=TOPOLOGY) as lab:
+        print_on_console(lab.logs.parent, "panic", "under the package")
+    assert False
+
+def test_fixture(shared):
+    print_on_console(shared.home.folder("t"), "panic", "under the fixture")
+    assert False
+"""
+
 
 @pytest.mark.slow
 def test_leaked_task_descriptor_or_process_is_an_error(tmp_path: Path) -> None:
@@ -73,3 +111,16 @@ def test_failed_live_test_report_includes_its_logs(tmp_path: Path) -> None:
     assert results == {("FAILED", "test_fails_with_logs")}, report
     assert "node1.log" in report
     assert "the lease ended" in report
+
+
+@pytest.mark.slow
+@pytest.mark.live
+def test_report_has_the_logs_and_consoles_of_a_lab_however_it_was_started(tmp_path: Path) -> None:
+    (tmp_path / "live").mkdir()
+    (tmp_path / "live/test_labs.py").write_text(REMOVED_LABS)
+
+    _, report = outcomes(tmp_path)
+
+    for way in ("command", "cluster", "package", "fixture"):
+        assert report.count(f"panic under the {way}") == 1, report
+    assert report.count("/logs/coordinator.log -") == 4, report

@@ -35,14 +35,7 @@ async def live_cluster(
         nodes, memory=memory, delay="250ms", threshold=THRESHOLD, kept=kept, more=more
     )
     async with running_cluster(topology, home, programs) as cluster:
-        try:
-            yield cluster
-        except BaseException:
-            # The lab's folder goes with the lab; its logs are what a failure has to tell.
-            saved = tmp_path / "logs"
-            (cluster.lab.state_dir / "logs").rename(saved)
-            failure_logs[-1] = saved
-            raise
+        yield cluster
 
 
 async def wait_copying(cluster: Cluster, number: int, pages: int = 0) -> Data:

@@ -12,12 +12,15 @@ import tempfile
 from hvlab._paths import ROOT, child_environment
 from hvlab.io.command import HVLAB
 from hvlab.io.processes import kill_group, start_child
+from tests.support.failure_logs import keep_home
 
 TIMEOUT_S = 240.0
 
 
-def run_hvlab(*args, **options):
-    return run_module("lab", *args, **options)
+def run_hvlab(*args, env=os.environ, **options):
+    if "down" in args and "HVLAB_HOME" in env:
+        keep_home(env["HVLAB_HOME"])
+    return run_module("lab", *args, env=env, **options)
 
 
 def run_module(module, *args, env=os.environ, cwd=ROOT, text=""):
