@@ -1,7 +1,7 @@
 """Build step that keeps generic package names such as `agent` and `lab` out of site-packages.
 
-The wheel has them in `hvlab/_packages/`; hvlab/_paths.py describes how they are found at run time.
-Editable installs are not affected. All project metadata is in pyproject.toml.
+The wheel has them in `hvlab/_packages/`; hvlab/_packaging/paths.py describes how they are found at
+run time. Editable installs are not affected. All project metadata is in pyproject.toml.
 
 setuptools' `package-dir` could map the folders too, but mypy would then skip them silently.
 """
@@ -32,7 +32,7 @@ class BuildWithPrivatePackages(build_py):
         (output / PRIVATE).mkdir()
         for package in {name.partition(".")[0] for name in self.packages} - {"hvlab"}:
             (output / package).rename(output / PRIVATE / package)
-        shutil.copyfile(output / "hvlab/_finder.py", output / f"{FINDER}.py")
+        shutil.copyfile(output / "hvlab/_packaging/finder.py", output / f"{FINDER}.py")
         (output / PTH_FILE).write_text(f"import {FINDER}; {FINDER}.install()\n", encoding="ascii")
         # From Python 3.15 on, this file replaces the `import` line (PEP 829).
         start_file = (output / PTH_FILE).with_suffix(".start")

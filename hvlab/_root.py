@@ -2,7 +2,7 @@
 
 import sys
 
-from hvlab._paths import ROOT
+from hvlab._packaging.paths import ROOT
 
 
 def main() -> None:

@@ -41,7 +41,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", MARKER)
     if accelerator := config.getoption("hvlab_accelerator", None):
-        from hvlab._paths import ACCELERATOR_VARIABLE
+        from hvlab._packaging.paths import ACCELERATOR_VARIABLE
 
         # Through the environment it also reaches the labs of the user's own fixtures.
         patch = pytest.MonkeyPatch()

@@ -14,7 +14,7 @@ import hypothesis
 import pytest
 import uvloop
 
-from hvlab._paths import PACKAGES
+from hvlab._packaging.paths import PACKAGES
 from hvlab.io.fork_server import use_fork_server
 from lab.process.watchdog import use_watchdog
 from tests.support import costs, forking, scheduling, tiers

@@ -6,7 +6,7 @@ import tomllib
 
 import pytest
 
-from hvlab._paths import ROOT
+from hvlab._packaging.paths import ROOT
 from lab.containers.image import BASE_IMAGE
 from tests.support.pythons import NEWEST_PYTHON, OLDEST_PYTHON, SUPPORTED
 

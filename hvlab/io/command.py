@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from hvlab._notes import warn
-from hvlab._paths import child_environment
+from hvlab._packaging.paths import child_environment
 from hvlab._plugin_names import WARNING
 from hvlab.errors import Failed, Inconclusive, LabError, Refused, Unreachable, is_expected
 from hvlab.io.fork_server import hold_fork_server

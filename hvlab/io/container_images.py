@@ -5,7 +5,7 @@ import json
 import subprocess
 from pathlib import Path
 
-from hvlab._paths import child_environment
+from hvlab._packaging.paths import child_environment
 from hvlab.errors import Refused, is_expected
 from hvlab.io.site import Site
 

@@ -6,7 +6,7 @@ import subprocess
 import sys
 from typing import Any
 
-from hvlab._paths import child_environment
+from hvlab._packaging.paths import child_environment
 from hvlab.errors import Inconclusive, Refused
 
 _MAIN = "import sys; from hvlab._root import main; sys.exit(main())"

@@ -5,7 +5,7 @@ import threading
 from collections.abc import Callable
 from ipaddress import ip_address
 
-from hvlab._paths import child_environment
+from hvlab._packaging.paths import child_environment
 from hvlab.errors import Refused, is_expected
 from hvlab.io.command import Command, in_thread
 from hvlab.io.site import Site

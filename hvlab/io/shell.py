@@ -8,7 +8,7 @@ import signal
 from collections.abc import Sequence
 from io import FileIO
 
-from hvlab._paths import child_environment
+from hvlab._packaging.paths import child_environment
 from hvlab.errors import Inconclusive, Refused, is_expected
 from hvlab.io.command import ERRORS, HVLAB, in_thread
 from hvlab.io.processes import start_child

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Any
 from urllib.parse import urlsplit
 
-from hvlab._paths import child_environment
+from hvlab._packaging.paths import child_environment
 from hvlab.errors import Refused
 from hvlab.io.command import Command
 

@@ -9,7 +9,7 @@ from statistics import median
 
 import psutil
 
-from hvlab._paths import child_environment
+from hvlab._packaging.paths import child_environment
 from lab.bench.benchmark import (
     Options,
     PartResult,

@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 
 from cli.io.client import Client
-from hvlab._paths import ROOT
+from hvlab._packaging.paths import ROOT
 from lab.common.errors import LabError
 from lab.deploy.cluster import Cluster
 from lab.deploy.supervisor import stop_lab

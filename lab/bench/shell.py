@@ -14,7 +14,7 @@ import uvloop
 
 from cli.pwsh.io.install import OFFLINE, NoPowerShell, require_pwsh
 from cli.pwsh.io.launch import prepare
-from hvlab._paths import child_environment
+from hvlab._packaging.paths import child_environment
 from lab.bench.benchmark import (
     Options,
     PartResult,

@@ -21,7 +21,7 @@ from cli.errors import UsageError
 from cli.io.runner import LiveRunner, run
 from cli.io.terminal import Terminal
 from cli.session import Json, examples
-from hvlab._paths import child_environment
+from hvlab._packaging.paths import child_environment
 from lab.common.errors import LabError, NoSuchLab, TopologyChanged
 from lab.containers.shared_folder import shared_lab
 from lab.deploy.applied import kept_images, not_applied

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from typing import Any
 
 from cli.io.client import Client
-from hvlab._paths import child_environment
+from hvlab._packaging.paths import child_environment
 from lab.common.errors import LabError
 from lab.common.polling import until
 from lab.containers.docker import container, network, run_command

@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import IO
 
-from hvlab._paths import ROOT as ROOT
+from hvlab._packaging.paths import ROOT as ROOT
 from lab.common.errors import LabError
 from lab.process.namespaces import missing_capabilities
 

@@ -8,7 +8,7 @@ import tomllib
 from collections.abc import Callable
 from pathlib import Path
 
-from hvlab._paths import package_files
+from hvlab._packaging.paths import package_files
 from lab.common.errors import LabError
 from lab.containers import debian, machine_image
 from lab.containers.docker import FOLDER, IMAGE, ROOT, check_engine, run_command, succeeds

@@ -18,7 +18,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from importlib.util import cache_from_source
 from pathlib import Path
 
-from hvlab._paths import PACKAGES
+from hvlab._packaging.paths import PACKAGES
 from lab.common.errors import LabError
 from lab.containers.docker import PROGRAMS_LABEL, ROOT, run_command
 

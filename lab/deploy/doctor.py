@@ -26,7 +26,7 @@ from cli.errors import CliError
 from cli.pwsh.command_line import ALLOW_VARIABLE
 from cli.pwsh.io.install import REMEDY, find_pwsh, is_tested
 from cli.pwsh.io.trial import try_cmdlet
-from hvlab._paths import ACCELERATOR_VARIABLE, child_environment
+from hvlab._packaging.paths import ACCELERATOR_VARIABLE, child_environment
 from lab.containers import engine
 from lab.deploy import etcd
 from lab.net.netns import rootless

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from cli.io.runner import run
-from hvlab._paths import child_environment
+from hvlab._packaging.paths import child_environment
 from lab.deploy.reaper import reap_orphans
 from lab.process.home import Home
 

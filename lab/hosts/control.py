@@ -11,7 +11,7 @@ from typing import NoReturn
 
 import psutil
 
-from hvlab._paths import child_environment
+from hvlab._packaging.paths import child_environment
 from lab.common.errors import LabError
 from lab.common.polling import until
 from lab.hosts.manifest import LOGS, read_manifest

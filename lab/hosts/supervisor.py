@@ -21,7 +21,7 @@ import psutil
 
 from cli.errors import CliError
 from coordinator.history.io.log_rotator import rotating
-from hvlab._paths import child_environment
+from hvlab._packaging.paths import child_environment
 from lab.common.errors import LabError
 from lab.common.polling import Poll
 from lab.deploy import in_use

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, Any
 
-from hvlab._paths import ROOT, child_environment
+from hvlab._packaging.paths import ROOT, child_environment
 from hvlab.io.fork_server import try_fork
 from lab.common.errors import LabError, StartFailed
 from lab.process import namespaces

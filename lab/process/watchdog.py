@@ -12,7 +12,7 @@ import subprocess
 import sys
 from collections.abc import Iterator
 
-from hvlab._paths import child_environment
+from hvlab._packaging.paths import child_environment
 from lab.process.procfs import with_variable
 from lab.process.spawn import terminate
 

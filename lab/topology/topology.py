@@ -16,7 +16,7 @@ from pydantic import BeforeValidator, Field, WithJsonSchema, model_validator
 from coordinator.io.api.setting_fields import topology_field, with_settings
 from coordinator.vms.checkpoints.io.schemas import CheckpointName
 from coordinator.vms.io.creation_schemas import CommandLine, Environment, Ports
-from hvlab._paths import ACCELERATOR_VARIABLE, ROOT
+from hvlab._packaging.paths import ACCELERATOR_VARIABLE, ROOT
 from lab.common.errors import TopologyError
 from lab.topology.checks import check
 from lab.topology.condition import Condition, Difference

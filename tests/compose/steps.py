@@ -9,7 +9,7 @@ from pathlib import Path
 
 from cli.errors import Interrupted
 from cli.io import runner
-from hvlab._paths import child_environment
+from hvlab._packaging.paths import child_environment
 from lab.common.errors import LabError
 from lab.containers import debian, engine, image
 from lab.containers.complete_file import PULL_POLICY_VARIABLE

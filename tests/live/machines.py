@@ -16,7 +16,7 @@ from pathlib import Path
 import psutil
 from pyroute2 import IPRoute
 
-from hvlab._paths import child_environment
+from hvlab._packaging.paths import child_environment
 from lab.process.namespaces import run_in_namespace
 from tests.support.environment import without_settings
 from tests.support.unprivileged import NOBODY, unprivileged

@@ -2,7 +2,7 @@
 
 import os
 
-from hvlab._paths import FORK_SERVER_VARIABLE
+from hvlab._packaging.paths import FORK_SERVER_VARIABLE
 from lab.process.watchdog import TAGS_VARIABLE
 
 

@@ -9,7 +9,7 @@ import subprocess
 import sys
 import tempfile
 
-from hvlab._paths import ROOT, child_environment
+from hvlab._packaging.paths import ROOT, child_environment
 from hvlab.io.command import HVLAB
 from hvlab.io.processes import kill_group, start_child
 from tests.support.failure_logs import keep_home

@@ -10,7 +10,7 @@ from collections.abc import AsyncIterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from hvlab._paths import child_environment
+from hvlab._packaging.paths import child_environment
 from lab.common.errors import LabError
 from lab.process.home import Home, LabRecord
 

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import uvloop
 
-from hvlab._paths import ROOT
+from hvlab._packaging.paths import ROOT
 from lab.bench import release
 from lab.bench.benchmark import Options, PartResult
 from lab.bench.experiment.stats import Note

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import uvloop
 
-from hvlab._paths import ROOT
+from hvlab._packaging.paths import ROOT
 from lab.bench import release
 from lab.bench.benchmark import Options, PartResult
 from lab.bench.experiment.testbed import blackout_s, migrate

@@ -24,7 +24,7 @@ from agent.storage.iscsi.io.connection import Portal
 from agent.storage.iscsi.io.device import IscsiLun
 from agent.storage.iscsi.io.targets import Account, IscsiLuns, Settings
 from agent.storage.vhd.io.chain import Chain
-from hvlab._paths import child_environment
+from hvlab._packaging.paths import child_environment
 from lab.bench.experiment.stats import Note, spread_text
 from lab.bench.labels import label
 from lab.bench.tgtd import TARGET, tgtd

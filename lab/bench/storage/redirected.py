@@ -31,7 +31,7 @@ from agent.storage.iscsi.io.connection import Portal
 from agent.storage.iscsi.io.device import IscsiLun
 from agent.storage.iscsi.io.targets import Account, IscsiLuns, Settings
 from agent.storage.vhd.io.chain import Chain
-from hvlab._paths import child_environment
+from hvlab._packaging.paths import child_environment
 from lab.bench.experiment.stats import Note
 from lab.bench.storage import initiators
 from lab.bench.storage.initiators import READS, RUN_S, WRITES, PairedResult, throughput

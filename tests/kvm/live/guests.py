@@ -14,7 +14,7 @@ from agent.memory.io.compare_tracker import COMPARE
 from agent.memory.io.dirty_tracker import KERNEL
 from agent.vm.qemu.io.probe import TRACKER_VARIABLE
 from cli.errors import EXIT_OK
-from hvlab._paths import ACCELERATOR_VARIABLE
+from hvlab._packaging.paths import ACCELERATOR_VARIABLE
 from lab.faults import process_ops
 from lab.process.procfs import is_running
 from lab.verify.checker.finding import Verdict

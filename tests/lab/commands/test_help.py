@@ -7,7 +7,7 @@ from typer.testing import CliRunner
 
 import hvlab
 from cli.app import SUBJECTS
-from hvlab._paths import ROOT
+from hvlab._packaging.paths import ROOT
 from lab.commands.program import program
 from lab.manual.command_reference import walk
 from protocol.vm_settings.table import GENERATED_SETTINGS

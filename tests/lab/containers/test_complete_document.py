@@ -8,7 +8,7 @@ from ipaddress import IPv4Address, IPv4Network
 import pytest
 import yaml
 
-from hvlab._paths import ROOT
+from hvlab._packaging.paths import ROOT
 from lab.common.errors import LabError
 from lab.containers.complete_file import complete_document, compose_text, supervised_commands
 from lab.containers.compose_file import IMAGE, document

@@ -6,7 +6,7 @@ import shutil
 import pytest
 import yaml
 
-from hvlab._paths import ROOT
+from hvlab._packaging.paths import ROOT
 from lab.common.errors import LabError
 from lab.console_host.extensions import not_applied_banners
 from lab.containers.complete_file import compose_text

@@ -4,7 +4,7 @@ from pathlib import Path
 import pytest
 from pydantic import ValidationError
 
-from hvlab._paths import ROOT
+from hvlab._packaging.paths import ROOT
 from lab.common.errors import TopologyError
 from lab.topology.checks import check_machine
 from lab.topology.topology import (

@@ -20,7 +20,7 @@ from coordinator.io.credentials import etcd_credentials
 from coordinator.store.io.etcd import EtcdStore
 from coordinator.store.io.etcd_gateway import AccessDenied, Credentials, Gateway, to_base64
 from hvlab import Lab
-from hvlab._paths import child_environment
+from hvlab._packaging.paths import child_environment
 from hvlab.errors import Refused, Unreachable
 from hvlab.io.api import Api
 from lab.common.polling import until

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from hvlab._paths import ROOT
+from hvlab._packaging.paths import ROOT
 from lab.common.errors import LabError
 from lab.deploy.cluster import make_topology, running_cluster
 from lab.deploy.supervisor import kill_node, restart_node, stop_lab

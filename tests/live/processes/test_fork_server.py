@@ -13,7 +13,7 @@ import psutil
 import pytest
 
 from hvlab import Lab
-from hvlab._paths import FORK_SERVER_VARIABLE, child_environment
+from hvlab._packaging.paths import FORK_SERVER_VARIABLE, child_environment
 from hvlab.io.command import BATCH
 from hvlab.io.fork_server import REQUEST_BYTES_MAX, UNKNOWN_EXIT_CODE, try_fork, use_fork_server
 from hvlab.io.processes import PipedChild, kill_group

@@ -12,7 +12,7 @@ import sys
 import pytest
 import yaml
 
-from hvlab._paths import ROOT
+from hvlab._packaging.paths import ROOT
 from hvlab.io.journal import JournalReader
 from lab.process.home import Home
 from tests.live.winrm_clients import POWER_COMMANDS, assert_shadowed, winrm_lab

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from cli.errors import EXIT_OK, CliError, Inconclusive, UsageError, error_json
-from hvlab._paths import child_environment
+from hvlab._packaging.paths import child_environment
 from hvlab.io.command import BATCH, Command, in_thread
 from lab.common.polling import Poll
 from lab.faults.active import ActiveFaults

@@ -19,7 +19,7 @@ import pytest
 from agent.guests.service import ConnectionPages, Service
 from agent.memory.io.guest_memory import VmMemory
 from agent.network.tcp_state import serialize_connections
-from hvlab._paths import ROOT
+from hvlab._packaging.paths import ROOT
 from lab.net.fabric.layout import Layout
 from lab.process.home import Home
 from lab.process.namespaces import run_in_namespace

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from hvlab._paths import child_environment
+from hvlab._packaging.paths import child_environment
 from lab.commands.completion.resolver import Completions, complete, split
 from lab.commands.completion.shells import Shell, reply
 from lab.commands.program import program

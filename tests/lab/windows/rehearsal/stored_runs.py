@@ -12,7 +12,7 @@ from pathlib import Path
 import yaml
 from pydantic import TypeAdapter
 
-from hvlab._paths import ROOT
+from hvlab._packaging.paths import ROOT
 from lab.windows.rehearsal.judge import judge
 from lab.windows.rehearsal.plan import plan_cases
 from lab.windows.rehearsal.run import Run

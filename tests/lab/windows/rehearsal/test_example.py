@@ -1,6 +1,6 @@
 """The built-in example. test_ways_in.py rehearses it from an installed hvlab."""
 
-from hvlab._paths import ROOT
+from hvlab._packaging.paths import ROOT
 from lab.windows.rehearsal.example import FILE, is_example
 
 

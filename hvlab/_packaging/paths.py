@@ -3,7 +3,7 @@
 `agent`, `lab`, `cli` and the rest have generic names that a user's project may also use. A wheel
 therefore installs them in `hvlab/_packages/` (see setup.py); in a checkout they lie beside
 `hvlab/`. hvlab's own processes put that folder first on `sys.path`. In every other process,
-`_finder` supplies only the modules that the user does not have.
+`finder` supplies only the modules that the user does not have.
 
 Importing this module does not change `sys.path`.
 """
@@ -25,10 +25,10 @@ PACKAGES = (
     "shell",
 )
 
-_HERE = Path(__file__).resolve().parent
-_PRIVATE = _HERE / "_packages"
+_PUBLIC = Path(__file__).resolve().parent.parent
+_PRIVATE = _PUBLIC / "_packages"
 
-ROOT = _PRIVATE if _PRIVATE.is_dir() else _HERE.parent
+ROOT = _PRIVATE if _PRIVATE.is_dir() else _PUBLIC.parent
 """The folder that contains `agent/`, `lab/` and the other implementation packages."""
 
 ACCELERATOR_VARIABLE = "HVLAB_ACCELERATOR"
@@ -56,7 +56,7 @@ def child_environment(base: Mapping[str, str] = os.environ) -> dict[str, str]:
 def package_files() -> Iterator[tuple[Path, Path]]:
     """Yield each source and data file as (path in a checkout, actual path), in a fixed order."""
     for package in PACKAGES:
-        parent = _HERE.parent if package == "hvlab" else ROOT
+        parent = _PUBLIC.parent if package == "hvlab" else ROOT
         for path in sorted((parent / package).rglob("*")):
             name = path.relative_to(parent)
             if path.is_file() and path.suffix != ".pyc" and _PRIVATE.name not in name.parts:
