@@ -21,10 +21,10 @@ from urllib.parse import quote
 from hvlab._baseline import Baseline, Beginning, find_beginning, return_to_baseline, take_baseline
 from hvlab._disruptions import read_account
 from hvlab._new_vm import RESOURCE_PREFIXES, NewVm, translate
-from hvlab._notes import add_note, warn
-from hvlab._plugin_names import OVERDUE, REFUSED, UNCHECKED
+from hvlab._plugin.names import OVERDUE, REFUSED, UNCHECKED
+from hvlab._plugin.notes import add_note, warn
+from hvlab._plugin.progress import announce_if_slow
 from hvlab._port_wait import PortWait
-from hvlab._progress import announce_if_slow
 from hvlab._unawaited import UnawaitedCalls
 from hvlab.calls import Call
 from hvlab.clients import Clients

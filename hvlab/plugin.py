@@ -12,13 +12,13 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from hvlab._hook_wrapper import hook_wrapper
-from hvlab._plugin_names import GAP, HIDDEN, MARKER, OVERDUE, REFUSED, SLOW, UNCHECKED, WARNING
-from hvlab._progress import printers
+from hvlab._plugin.hook_wrapper import hook_wrapper
+from hvlab._plugin.names import GAP, HIDDEN, MARKER, OVERDUE, REFUSED, SLOW, UNCHECKED, WARNING
+from hvlab._plugin.progress import printers
 from hvlab.errors import is_expected
 
 if TYPE_CHECKING:
-    from hvlab._fixtures import Shared
+    from hvlab._plugin.fixtures import Shared
     from hvlab.io.command import Command
     from hvlab.lab import Lab
 
@@ -65,12 +65,12 @@ def _may_have_labs() -> bool:
 def pytest_fixture_setup(request: pytest.FixtureRequest) -> Generator[None, object, object]:
     before = {}
     if _may_have_labs():
-        from hvlab._test_labs import fault_ids_by_lab
+        from hvlab._plugin.lab_uses import fault_ids_by_lab
 
         before = fault_ids_by_lab()
     value = yield
     if _may_have_labs():
-        from hvlab._test_labs import after_fixture
+        from hvlab._plugin.lab_uses import after_fixture
 
         after_fixture(request, before)
     return value
@@ -79,7 +79,7 @@ def pytest_fixture_setup(request: pytest.FixtureRequest) -> Generator[None, obje
 def pytest_runtest_setup(item: pytest.Item) -> None:
     """Runs before pytest's own hook, which sets up the fixtures."""
     if _may_have_labs():
-        from hvlab._test_labs import before_test
+        from hvlab._plugin.lab_uses import before_test
 
         before_test(item)
 
@@ -87,7 +87,7 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 def pytest_runtest_teardown(item: pytest.Item) -> None:
     """Runs before pytest's own hook, which tears the fixtures down."""
     if _may_have_labs():
-        from hvlab._test_labs import after_test
+        from hvlab._plugin.lab_uses import after_test
 
         after_test(item)
 
@@ -99,12 +99,12 @@ def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
         yield
     except Exception as failure:
         if _may_have_labs():
-            from hvlab._verdicts import add_violations
+            from hvlab._plugin.verdicts import add_violations
 
             add_violations(item, failure)
         raise
     if _may_have_labs():
-        from hvlab._verdicts import conclude
+        from hvlab._plugin.verdicts import conclude
 
         conclude(item)
 
@@ -116,7 +116,7 @@ def pytest_runtest_makereport(
     """Add what happened in a failed test's labs to the report, and save their logs."""
     report = yield
     if _may_have_labs():
-        from hvlab._verdicts import extend_report
+        from hvlab._plugin.verdicts import extend_report
 
         extend_report(item, report)
     return report
@@ -149,7 +149,7 @@ def _summarize(terminalreporter: "pytest.TerminalReporter", kind: str, title: st
 @pytest.fixture
 def lab(request: pytest.FixtureRequest, _command: "Command") -> Iterator["Lab"]:
     """A lab dedicated to this test, which may change or break it freely."""
-    from hvlab._fixtures import dedicated_lab
+    from hvlab._plugin.fixtures import dedicated_lab
 
     yield from dedicated_lab(request, _command)
 
@@ -161,7 +161,7 @@ def cluster(request: pytest.FixtureRequest, _shared: "Shared") -> Iterator["Lab"
     A test's faults are healed, and the next test waits until the cluster has settled. The lab is
     restarted if it does not, after a failed test, and when a marker asks for a different lab.
     """
-    from hvlab._fixtures import shared_lab
+    from hvlab._plugin.fixtures import shared_lab
 
     yield from shared_lab(request, _shared)
 
@@ -178,7 +178,7 @@ def _command() -> Iterator["Command"]:
 
 @pytest.fixture(scope="session")
 def _shared(_command: "Command") -> Iterator["Shared"]:
-    from hvlab._fixtures import Shared
+    from hvlab._plugin.fixtures import Shared
 
     shared = Shared(_command)
     yield shared

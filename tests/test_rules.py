@@ -63,10 +63,10 @@ MAY_IMPORT_TESTS = {"tests/coordinator/store/io/test_etcd.py"}
 # pytest loads the plugin, and a benchmark says which package it lacks.
 PYTEST_PLUGIN = (
     "hvlab/plugin.py",
-    "hvlab/_fixtures.py",
-    "hvlab/_test_labs.py",
-    "hvlab/_verdicts.py",
-    "hvlab/_hook_wrapper.py",
+    "hvlab/_plugin/fixtures.py",
+    "hvlab/_plugin/lab_uses.py",
+    "hvlab/_plugin/verdicts.py",
+    "hvlab/_plugin/hook_wrapper.py",
 )
 MAY_IMPORT_EXTRAS = ("tests", "lab/bench", *PYTEST_PLUGIN)
 # Debian's Python has these, but builds for an old C library, such as conda-forge's, do not.

@@ -11,9 +11,9 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any, TypeVar
 
-from hvlab._notes import warn
 from hvlab._packaging.paths import child_environment
-from hvlab._plugin_names import WARNING
+from hvlab._plugin.names import WARNING
+from hvlab._plugin.notes import warn
 from hvlab.errors import Failed, Inconclusive, LabError, Refused, Unreachable, is_expected
 from hvlab.io.fork_server import hold_fork_server
 from hvlab.io.processes import PipedChild, kill_group

@@ -10,8 +10,8 @@ from collections.abc import Callable, Mapping, Sequence
 from ipaddress import IPv4Address, IPv4Network
 from typing import Any, NoReturn
 
-from hvlab._notes import warn
-from hvlab._plugin_names import REFUSED
+from hvlab._plugin.names import REFUSED
+from hvlab._plugin.notes import warn
 from hvlab.io.guest_ports import SERVICE_NAMES
 
 GUEST_SUBNET = IPv4Network("10.127.0.0/16")

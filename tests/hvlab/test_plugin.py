@@ -113,8 +113,8 @@ def test_first(): ...
 
 def test_hvlab_is_not_loaded():
     loaded = {name for name in sys.modules if name.startswith("hvlab.")}
-    hooks = {"hvlab.plugin", "hvlab._hook_wrapper", "hvlab._plugin_names"}
-    assert loaded == {*hooks, "hvlab._progress", "hvlab.errors"}
+    hooks = {"hvlab.plugin", "hvlab._plugin", "hvlab._plugin.hook_wrapper", "hvlab._plugin.names"}
+    assert loaded == {*hooks, "hvlab._plugin.progress", "hvlab.errors"}
 
 def test_names_are_there_once_they_are_used():
     import hvlab
@@ -142,7 +142,7 @@ def test_unrelated_run_loads_only_the_hooks(tmp_path: Path) -> None:
 
 SLOW = """
 import asyncio
-from hvlab._progress import announce_if_slow
+from hvlab._plugin.progress import announce_if_slow
 
 async def test_waits():
     with announce_if_slow("quick", after_s=0):

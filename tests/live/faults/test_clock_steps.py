@@ -6,7 +6,7 @@ import time
 import pytest
 
 from hvlab import Lab
-from hvlab._failure_report import sections
+from hvlab._plugin.failure_report import sections
 from protocol.event_ids import EventId
 from tests.live.faults.checked_labs import LEDGER, TOPOLOGY, works
 

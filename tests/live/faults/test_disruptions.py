@@ -5,7 +5,7 @@ import time
 import pytest
 
 from hvlab import Inconclusive, Lab
-from hvlab._failure_report import sections
+from hvlab._plugin.failure_report import sections
 
 TOPOLOGY = """
 name: lab

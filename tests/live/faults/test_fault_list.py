@@ -8,7 +8,7 @@ import signal
 import pytest
 
 from hvlab import Inconclusive, Lab, NotSeen, Refused, Violated
-from hvlab._failure_report import sections
+from hvlab._plugin.failure_report import sections
 from lab.deploy.worker_probe import workers
 from lab.faults.active import ActiveFaults
 from lab.process.home import read_record

@@ -6,8 +6,8 @@ import pytest
 
 from agent.guests.checksummed_blocks import ENTRY
 from hvlab import Lab, Violated
-from hvlab._notes import take_notes
-from hvlab._plugin_names import UNCHECKED
+from hvlab._plugin.names import UNCHECKED
+from hvlab._plugin.notes import take_notes
 from tests.live.faults.checked_labs import LEDGER, TOPOLOGY, works
 
 

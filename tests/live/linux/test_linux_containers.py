@@ -7,7 +7,7 @@ import socket
 import pytest
 
 from hvlab import CommandFailed, Failed, Lab, NotSeen, Refused
-from hvlab._failure_report import sections
+from hvlab._plugin.failure_report import sections
 from lab.deploy.applied import kept_images
 from lab.oci.convert import VARIABLE
 from protocol.io.image_claims import CLAIMS_FOLDER

@@ -6,7 +6,7 @@ import time
 import pytest
 
 from hvlab import Lab, NotSeen, Refused
-from hvlab._failure_report import sections, whole_consoles
+from hvlab._plugin.failure_report import sections, whole_consoles
 from lab.oci.convert import VARIABLE
 from protocol.event_ids import EventId
 from tests.support.container_images import busybox, entry, folder, save_image

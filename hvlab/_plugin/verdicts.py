@@ -9,11 +9,11 @@ from pathlib import Path
 
 import pytest
 
-from hvlab._failure_report import sections, whole_consoles
-from hvlab._kvm_hint import HINT, would_gain_from_kvm
-from hvlab._notes import take_notes
-from hvlab._plugin_names import GAP, IGNORED, SLOW
-from hvlab._test_labs import fixture_values, labs_of, missed_resets, new_folder
+from hvlab._plugin.failure_report import sections, whole_consoles
+from hvlab._plugin.kvm_hint import HINT, would_gain_from_kvm
+from hvlab._plugin.lab_uses import fixture_values, labs_of, missed_resets, new_folder
+from hvlab._plugin.names import GAP, IGNORED, SLOW
+from hvlab._plugin.notes import take_notes
 from hvlab.errors import Inconclusive, Violated, is_expected
 from hvlab.gaps import Gap
 from hvlab.io.journal import JournalReader

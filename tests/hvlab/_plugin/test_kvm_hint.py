@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from hvlab._kvm_hint import SLOW_S, would_gain_from_kvm
+from hvlab._plugin.kvm_hint import SLOW_S, would_gain_from_kvm
 
 
 def lab_with(accelerator, is_compose=False):

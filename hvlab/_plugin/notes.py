@@ -8,7 +8,7 @@ _pending: deque[tuple[str, str]] = deque(maxlen=1000)
 
 
 def add_note(kind: str, text: str) -> None:
-    """Keep a note for pytest's summary. `_plugin_names` has the kinds."""
+    """Keep a note for pytest's summary. `names` has the kinds."""
     _pending.append((kind, text))
 
 

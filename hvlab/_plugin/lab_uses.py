@@ -71,7 +71,7 @@ def _fixture_names(item: pytest.Item) -> list[str]:
 
 
 def _own_labs_of(item: pytest.Item) -> Iterator[tuple[Lab, _Use]]:
-    """Leave out those of `lab` and `cluster`, which `_fixtures` prepares and cleans up."""
+    """Leave out those of `lab` and `cluster`, which `fixtures` prepares and cleans up."""
     uses = _uses(item.config)
     return ((lab, uses[lab]) for lab in labs_of(item) if not lab._is_of_plugin)
 

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from hvlab._plugin_names import HIDDEN, MARKER
-from hvlab._verdicts import FAILED
+from hvlab._plugin.names import HIDDEN, MARKER
+from hvlab._plugin.verdicts import FAILED
 from hvlab.errors import LabError, is_expected
 from hvlab.io.command import Command
 from hvlab.lab import Lab
