@@ -9,11 +9,11 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any, NamedTuple
 from urllib.parse import quote
 
-from hvlab._disruptions import read_account
 from hvlab.errors import LabError
 from hvlab.io.calls import read_calls
 from hvlab.io.guest_resets import linux_rows
 from hvlab.lab import Lab
+from hvlab.lab._disruptions import read_account
 
 OUTPUT_LINES, LOG_LINES, LINE_LENGTH_MAX = 60, 15, 500
 EVENTS_TIMEOUT_S = 10.0

@@ -7,9 +7,9 @@ import pytest
 from agent.vm.qemu.program_exit import describe_exit
 from coordinator.eventlog.entries import resource_failed
 from hvlab import Refused
-from hvlab._port_wait import find_exit
 from hvlab.io.program_exec import exec_script
 from hvlab.io.program_files import pack_files
+from hvlab.lab._port_wait import find_exit
 from protocol.event_ids import EventId
 from protocol.program_files import COMPRESSED_BYTES_MAX, CONTENT_BYTES_MAX
 

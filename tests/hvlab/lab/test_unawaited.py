@@ -6,7 +6,7 @@ import inspect
 import pytest
 
 from hvlab import Fault, Inconclusive, Lab
-from hvlab._unawaited import UnawaitedCalls
+from hvlab.lab._unawaited import UnawaitedCalls
 
 
 @pytest.mark.parametrize("method", ["vm", "migrate", "clients"])

@@ -18,14 +18,9 @@ from types import TracebackType
 from typing import Any, Self, Unpack, get_args
 from urllib.parse import quote
 
-from hvlab._baseline import Baseline, Beginning, find_beginning, return_to_baseline, take_baseline
-from hvlab._disruptions import read_account
-from hvlab._new_vm import RESOURCE_PREFIXES, NewVm, translate
 from hvlab._plugin.names import OVERDUE, REFUSED, UNCHECKED
 from hvlab._plugin.notes import add_note, warn
 from hvlab._plugin.progress import announce_if_slow
-from hvlab._port_wait import PortWait
-from hvlab._unawaited import UnawaitedCalls
 from hvlab.calls import Call
 from hvlab.clients import Clients
 from hvlab.errors import (
@@ -62,6 +57,17 @@ from hvlab.io.refusals import RefusalReader
 from hvlab.io.shell import run_shell
 from hvlab.io.site import Site, find_site
 from hvlab.io.ssh import run_ssh
+from hvlab.lab._baseline import (
+    Baseline,
+    Beginning,
+    find_beginning,
+    return_to_baseline,
+    take_baseline,
+)
+from hvlab.lab._disruptions import read_account
+from hvlab.lab._new_vm import RESOURCE_PREFIXES, NewVm, translate
+from hvlab.lab._port_wait import PortWait
+from hvlab.lab._unawaited import UnawaitedCalls
 from hvlab.options import MigrateOptions, VmOptions
 from hvlab.remoting import CommandFailed, CommandResult, ScriptFailed, ScriptResult, WinrmEndpoint
 from hvlab.state import ClusterState, Disruption, Event, Migration, Vm, cluster_state, read

@@ -7,7 +7,7 @@ import typer.main
 
 from cli.commands.vm import vm
 from hvlab import Lab
-from hvlab._new_vm import translate
+from hvlab.lab._new_vm import translate
 from hvlab.options import VmOptions
 from lab.topology.topology import Vm
 
