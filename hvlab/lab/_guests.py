@@ -1,0 +1,155 @@
+"""The methods of `Lab` that reach into a Linux guest: its commands, output and ports."""
+
+import asyncio
+import contextlib
+from collections.abc import Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+from typing import Any
+
+from hvlab.errors import LabError, Refused, is_expected
+from hvlab.io import redirects
+from hvlab.io.api import Api
+from hvlab.io.command import in_thread
+from hvlab.io.guest_ports import PortProbe, find_port
+from hvlab.io.program_exec import exec_script, run_in_program
+from hvlab.io.program_output import read_output, require_program
+from hvlab.io.ssh import run_ssh
+from hvlab.lab._base import LabBase
+from hvlab.lab._port_wait import PortWait
+from hvlab.remoting import CommandFailed, CommandResult
+from hvlab.state import Vm, read
+
+__tracebackhide__ = is_expected
+
+LOOKUP_TIMEOUT_S = 2.0
+
+
+class LabGuests(LabBase):
+    async def ssh(
+        self, vm: str, command: str, *, check: bool = True, within_s: float = 180.0
+    ) -> CommandResult:
+        """Run a shell command line in a Linux VM, after waiting for its boot.
+
+        With `check`, an exit code other than 0 raises `CommandFailed`. Raises `Inconclusive` if the
+        connection is lost, as in a failover, or after `within_s`.
+
+        ```python
+        assert (await lab.ssh("web01", "redis-cli ping")).stdout.strip() == "PONG"
+        ```
+        """
+        await self._refuse_in_containers("ssh sessions")
+        result = await run_ssh(self.name, vm, command, within_s)
+        if check and result.exit_code:
+            raise CommandFailed(result)
+        return result
+
+    async def exec(
+        self, vm: str, command: str | Sequence[str], *, check: bool = True, within_s: float = 180.0
+    ) -> CommandResult:
+        """Run a command of a VM's container image, once its program has started.
+
+        It has the program's user, folder and environment. A `str` is split into words, and no shell
+        expands it. `check` and `within_s` are as in `ssh`.
+
+        ```python
+        assert (await lab.exec("db", ["psql", "-Atc", "select 1"])).stdout.strip() == "1"
+        ```
+        """
+        script = await self._exec_script(await self._vm_row(vm), command)
+        result = await run_in_program(self.name, vm, script, within_s)
+        if check and result.exit_code:
+            raise CommandFailed(result)
+        return result
+
+    async def _exec_script(self, vm: Mapping[str, Any], command: str | Sequence[str]) -> str:
+        require_program(vm)
+        await self._refuse_in_containers("commands in a program")
+        return exec_script(command)
+
+    async def _refuse_in_containers(self, feature: str) -> None:
+        is_in_containers = self._is_compose
+        if self._is_connected:
+            with contextlib.suppress(Refused):  # the lab is not on this machine
+                is_in_containers = bool((await in_thread(self._find_site)).container)
+        if is_in_containers:
+            self._require_local(feature)
+
+    async def output(self, vm: str, *, last_lines: int | None = None) -> str:
+        """Return what the program of a VM's container image has printed, in all of its boots.
+
+        The VM may be off. Beyond 16 MiB, it raises `Refused` unless you pass `last_lines`. After
+        `reset_between_tests`, the output begins with the test.
+
+        ```python
+        assert "PANIC" not in await lab.output("db")
+        ```
+        """
+        row = await self._vm_row(vm)
+        return await in_thread(lambda: read_output(self._find_site(), row, last_lines))
+
+    async def wait_for_port(
+        self,
+        vm: str,
+        port: int | str,
+        *,
+        command: str | Sequence[str] | None = None,
+        within_s: float = 300.0,
+    ) -> tuple[str, int]:
+        """Wait until a Linux VM listens on a port now. Return the host and port for a client.
+
+        Both stay the same after a migration and a failover. `command` is then repeated, as by
+        `exec`, until it succeeds. Raises `Failed` if the VM fails or its program exits first, and
+        `NotSeen` after `within_s`.
+
+        ```python
+        host, port = await lab.wait_for_port("web01", 6379)
+        ```
+        """
+        row = await self._vm_row(vm)
+        key = find_port(read(Vm, row), port)
+        run_command = None
+        if command is not None:
+            script = await self._exec_script(row, command)
+            run_command = partial(run_in_program, self.name, vm, script, within_s)
+        last_lines = partial(self.output, vm, last_lines=10)
+        probe = PortProbe(self._find_site, row["address"], key)
+        waiting = PortWait(
+            self._api,
+            row,
+            key,
+            probe=probe.ask,
+            run_command=run_command,
+            read_last_lines=last_lines,
+        )
+        try:
+            await waiting.wait(within_s)
+        finally:
+            probe.end()
+        return await in_thread(lambda: self._reach(vm, row["ports"][key]))
+
+    def _reach(self, vm: str, endpoint: str) -> tuple[str, int]:
+        return self._forwards.reach(self._find_site(), vm, endpoint)
+
+    async def redirect_clients(self) -> None:
+        """Let this process reach the Linux VMs by the names and addresses that their guests use.
+
+        That is for clients which learn them from a server. It replaces functions of the module
+        `socket` until the lab ends, so it does not affect clients in C, or other processes.
+
+        ```python
+        await lab.redirect_clients()
+        ```
+        """
+        if self._redirects is None:
+            await in_thread(self._find_site)  # it must be a lab of this machine
+            self._redirects = redirects.Redirects(self._read_vms_now, self._reach)
+            redirects.begin(self._redirects)
+        self._redirects.learn(await self._api.get("/vms"))
+
+    def _read_vms_now(self) -> list[Any] | None:
+        """Return the API's rows, or None if it does not answer. Blocks, also in an event loop."""
+        reading = Api(self.apis, timeout_s=LOOKUP_TIMEOUT_S).get("/vms")
+        with ThreadPoolExecutor(1) as thread, contextlib.suppress(LabError):
+            return list(thread.submit(asyncio.run, reading).result())
+        return None
