@@ -61,10 +61,7 @@ def files_archive(program: Program, files: Sequence[ProgramFile]) -> bytes:
 
 
 def runtime_config(program: Program, host_name: str, files: Sequence[ProgramFile] = ()) -> bytes:
-    """Return the config.json of the OCI runtime specification. No shell reads any of its text.
-
-    `hvlab/io/program_exec.py` cuts `process` out of it, and depends on the order of the keys.
-    """
+    """Return the config.json of the OCI runtime specification. No shell reads any of its text."""
     capabilities = [f"CAP_{name}" for name in _CAPABILITIES]
     held = capabilities if program.uid == 0 else []
     environment = list(program.environment)

@@ -16,13 +16,18 @@ COMMAND_BYTES_MAX = 8000
 _STATUS = "hvlab-exec-status "
 """Follows the command's stderr, because ssh takes an exit code of 255 for its own."""
 
+# Prints the members of `process` in an OCI config.json, whatever their order, and a closing brace.
+# Its inner objects hold no user text. crun ignores the renamed `args`, as it does any unknown key.
+PROCESS_FILTER = r"""grep -oE '"process": [{]("([^"\\]|\\.)*"|[^{}"]|[{][^{}]*[}])*[}]' |
+    sed 's/"process": {//; s/"args": /"programArgs": /'"""
+
 # It is sent with each command, so that it also works in a guest that an earlier release has booted.
 _SCRIPT = rf"""
 is_gone() {{ [ -e /run/status ] || [ -e /run/killed ]; }}
 until is_gone || crun state program 2>/dev/null | grep -q '"running"'; do sleep 1; done
 ! is_gone || {{ printf '{_STATUS}none' >&2; exit; }}
 printf '{{"args": %s, ' "$arguments" >/run/exec-$$
-sed 's/^.*\], "env": /"env": /; s/, "linux": {{.*//' /run/config.json >>/run/exec-$$
+</run/config.json {PROCESS_FILTER} >>/run/exec-$$
 crun --cgroup-manager=disabled exec --process /run/exec-$$ program
 printf '{_STATUS}%s;' $? >&2
 rm /run/exec-$$
