@@ -24,7 +24,8 @@ __tracebackhide__ = is_expected
 FAILED = pytest.StashKey[bool]()
 SEEN_LINES = pytest.StashKey[set[str]]()
 GAP_READERS = pytest.StashKey[dict[Path, JournalReader]]()
-IGNORED_EVENT = re.compile(r'^.* text=("(?:[^"\\]|\\.)*") id=9160 .*$', re.MULTILINE)
+SETTING_IGNORED = 9160
+LOG_FIELD = re.compile(r'(\w+)=("(?:[^"\\]|\\.)*"|\S*)')
 
 
 def add_violations(item: pytest.Item, failure: Exception) -> None:
@@ -110,10 +111,12 @@ def _gap_properties(lab: Lab, stash: pytest.Stash) -> Iterator[tuple[str, str]]:
 
 def _ignored_settings(lab: Lab, seen: set[str]) -> Iterator[str]:
     """Yield the new events about ignored settings. The log has them even if the API is down."""
+    marker = f"id={SETTING_IGNORED}"
     for log in lab.logs.glob("*.log"):
         with contextlib.suppress(OSError, ValueError):
             text = log.read_text(errors="replace")
-            for match in IGNORED_EVENT.finditer(text) if " id=9160 " in text else ():
-                if match[0] not in seen:
-                    seen.add(match[0])
-                    yield json.loads(match[1])
+            for line in text.split("\n") if marker in text else ():
+                fields = dict(LOG_FIELD.findall(line)) if marker in line else {}
+                if fields.get("id") == str(SETTING_IGNORED) and line not in seen:
+                    seen.add(line)
+                    yield json.loads(fields.get("text", ""))
