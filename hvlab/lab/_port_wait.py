@@ -141,8 +141,7 @@ class PortWait:
         later = await self._events(after=self._earlier[-1]["index"] if self._earlier else 0)
         self._boot = boot
         if failure := find_exit(self._earlier, later):
-            reason = failure.split(": ", 1)[-1]  # without the resource and the node
-            raise Failed(f"{self._ended}: {reason}", "vm-failed")
+            raise Failed(f"{self._ended}: {failure}", "vm-failed")
 
     async def _check_power_off(self) -> None:
         """A VM that was already off may be started by another task, unless its program ended it."""
