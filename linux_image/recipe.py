@@ -42,9 +42,6 @@ DVD_MODULES = ("virtio_scsi", "sr_mod", "isofs")
 PROGRAM_MODULES = ("qemu_fw_cfg",)
 """Loaded only if it runs a container image."""
 
-READY_LINE = "hvlab: ready"
-"""What the guest prints on its console once all its servers listen."""
-
 BOOT_OPTIONS = (
     "mitigations=off cryptomgr.notests no_timer_check noreplace-smp init_on_alloc=0 audit=0 "
     "lsm=capability ipv6.disable=1 tsc=reliable norandmaps randomize_kstack_offset=off "

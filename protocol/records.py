@@ -217,11 +217,6 @@ def _derive_form(hint: Any) -> Form:
 form_of: Callable[[Any], Form] = cache(_derive_form)
 
 
-def record_data(value: object) -> Any:
-    """Return a dataclass as it is stored inside a `Record`, or None for None."""
-    return None if value is None else form_of(type(value)).write(value)
-
-
 def _annotated_form(hint: Any, marks: tuple[Any, ...]) -> Form:
     if _Mark.CHECKED in marks:
         return Form(to_plain, partial(from_plain, hint))
