@@ -67,13 +67,7 @@ class LabBase:
         names = (f"node{number}: {{memory: 1GiB}}" for number in range(1, count + 1))
         self._topology = os.fspath(topology or OF_NODES.format(nodes=", ".join(names)))
         self._options = _options(
-            {
-                "personality": personality,
-                "strict": strict,
-                "fabric": fabric,
-                "relay": relay,
-                "winrm": winrm,
-            }
+            dict(personality=personality, strict=strict, fabric=fabric, relay=relay, winrm=winrm)
         )
         self._is_compose = fabric == "compose"
         self._is_of_plugin = _command is not None
@@ -130,11 +124,9 @@ class LabBase:
     @property
     def _selector(self) -> tuple[str, str]:
         """The option that points a command at this lab."""
-        return (
-            ("--name", self.name)
-            if self._has_folder
-            else ("--api", ",".join(self.apis) or self.api)
-        )
+        if self._has_folder:
+            return "--name", self.name
+        return "--api", ",".join(self.apis) or self.api
 
     @property
     def _has_folder(self) -> bool:
