@@ -675,7 +675,7 @@ class AgentCore:
         match report:
             case Started(vm, epoch):
                 return VmStarted(cluster, term, incarnation, vm, epoch)
-            case Stopped(vm, epoch, reason, saved, has_run, powered_off):
+            case Stopped(vm, epoch, reason, saved, has_run, powered_off, cause):
                 return VmStopped(
                     cluster,
                     term,
@@ -686,6 +686,7 @@ class AgentCore:
                     saved=saved,
                     has_run=has_run,
                     powered_off=powered_off,
+                    cause=cause,
                 )
 
     def _attempt_context(self, vm: VmName) -> NodeContext:

@@ -135,6 +135,8 @@ class VmFailed:
     powered_off: bool = False
     """The worker exited because its guest had turned itself off."""
 
+    cause: str = ""
+
 
 @dataclass(frozen=True, slots=True)
 class GuestPaused:

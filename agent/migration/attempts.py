@@ -307,7 +307,9 @@ class Attempts:
     def on_vm_failed(self, event: VmFailed, now: float) -> Outcome:
         if self._vms.is_leaving(event.vm):
             return []  # already being destroyed; VmDestroyed follows
-        reports = self._vms.on_failed(event.vm, event.reason, powered_off=event.powered_off)
+        reports = self._vms.on_failed(
+            event.vm, event.reason, powered_off=event.powered_off, cause=event.cause
+        )
         return [*reports, *self.feed_vm(event.vm, VmLost(event.reason), now)]
 
     def on_pause_failed(self, event: PauseFailed, now: float) -> Outcome:

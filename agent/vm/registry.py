@@ -130,6 +130,7 @@ class Stopped:
     """See `VmStopped`."""
 
     powered_off: bool = False
+    cause: str = ""
 
 
 VmStateChange = Started | Stopped
@@ -205,7 +206,7 @@ class VmRegistry:
             return []  # the guest may still be running; the stop is reported once it is gone
         if (end := self._guest_ends.get(vm)) is not None and end.epoch == epoch:
             reason = f"its guest had stopped earlier: {end.reason}"
-            return [self._stop_report(vm, epoch, reason, has_run=True)]
+            return [replace(self._stop_report(vm, epoch, reason, has_run=True), cause=end.cause)]
         reason = f"{vm} already ran on this node at epoch {epoch} and has stopped."
         return [self._stop_report(vm, epoch, reason)]
 
@@ -355,13 +356,15 @@ class VmRegistry:
             record.holds = with_hold(record.holds, Hold.OPERATOR)  # matches `_create`
         return [self._start_report(record)]
 
-    def on_failed(self, vm: VmName, reason: str, *, powered_off: bool = False) -> Outcome:
+    def on_failed(
+        self, vm: VmName, reason: str, *, powered_off: bool = False, cause: str = ""
+    ) -> Outcome:
         """Handle the unexpected loss of a VM's worker. Ignored if it is already being destroyed."""
         record = self.vms.get(vm)
         if record is None or record.phase is Phase.LEAVING:
             return []
         del self.vms[vm]
-        end = Stopped(vm, record.epoch, reason, powered_off=powered_off)
+        end = Stopped(vm, record.epoch, reason, powered_off=powered_off, cause=cause)
         if powered_off or record.phase is not Phase.CREATING:
             self._guest_ends[vm] = end
         if (outcome := self._run_deferred(vm)) is not None:

@@ -45,6 +45,7 @@ class Capability(Enum):
     RENAMED_EXPORTS = auto()
     SHUT_DOWN = auto()
     SPARSE_SAVED_STATE = auto()
+    STOP_CAUSES = auto()
     STORAGE_RESILIENCY = auto()
     WITNESS_HANDOVER = auto()
     WITNESS_RESTART_POLICY = auto()
@@ -100,6 +101,7 @@ IS_ANNOUNCED: dict[Capability, Callable[[Hello], bool]] = {
     Capability.RENAMED_EXPORTS: _since_0_3_0,
     Capability.SHUT_DOWN: _since_0_2_0,
     Capability.SPARSE_SAVED_STATE: _since_0_2_0,
+    Capability.STOP_CAUSES: _understands(VmStopped, "cause"),
     Capability.STORAGE_RESILIENCY: _since_0_2_0,
     Capability.WITNESS_HANDOVER: _understands(Arbitrate, "leaving"),
     Capability.WITNESS_RESTART_POLICY: _since_0_3_0,

@@ -12,7 +12,7 @@ from typing import Any
 from coordinator.store.group_rows import MACHINE, default_name
 from protocol.error_codes import ErrorCode
 from protocol.event_ids import EventId
-from protocol.failure_causes import NO_MIGRATION_NETWORK, cause_of_vm_failure
+from protocol.failure_causes import NO_MIGRATION_NETWORK
 from protocol.names import (
     AttemptId,
     Epoch,
@@ -620,12 +620,12 @@ def resource_failed(
     reason: str,
     resource: str = "",
     memory: MemoryFate | None = None,
+    cause: str = "",
 ) -> LogEntry:
     resource = resource or default_name(vm, MACHINE)
     text = f"Resource {resource} in group {vm} failed on node {node}: {reason.rstrip('.')}."
     if memory is not None:
         text += f" Its memory was {memory.value}."
-    cause = cause_of_vm_failure(reason)
     details = {"cause": cause} if cause else {}
     return LogEntry(
         EventId.RESOURCE_FAILED, "error", text, node, vm, epoch, memory=memory, details=details

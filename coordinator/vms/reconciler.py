@@ -26,6 +26,7 @@ from coordinator.vms.power import PowerReconciler
 from coordinator.vms.saving import ConsumeSavedState, RecordSaveFailure
 from coordinator.vms.stops import Deadlocked, RecordStopped, Retry
 from coordinator.vms.worklist import Worklist
+from protocol.failure_causes import cause_of_released_vm_failure
 from protocol.messages import (
     DropState,
     FailVm,
@@ -406,6 +407,7 @@ class VmReconciler(Component):
             has_run=had_guest,
             was_asked=was_asked,
             powered_off=failure is None and _has_powered_off(agent, message),
+            cause=_failure_cause(agent, message) if failure is None else "",
         )
         if message.saved:  # the save was ordered before any hot plug that is still open
             reason = "it was saved meanwhile"
@@ -421,3 +423,9 @@ def _has_powered_off(agent: Agent, message: VmStopped) -> bool:
     if not agent.supports(Capability.POWER_OFF_REPORTS):
         return message.reason == POWERED_OFF
     return message.powered_off
+
+
+def _failure_cause(agent: Agent, message: VmStopped) -> str:
+    if not agent.supports(Capability.STOP_CAUSES):
+        return cause_of_released_vm_failure(message.reason)
+    return message.cause

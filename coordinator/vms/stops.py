@@ -50,6 +50,7 @@ class RecordStopped(InternalPlan):
     has_run: bool = True
     was_asked: bool = False
     powered_off: bool = False
+    cause: str = ""
 
     def prepare(self, core_state: CoreState) -> WriteSet | None:
         vm = core_state.cache.vms.get(self.vm)
@@ -100,7 +101,7 @@ class RecordStopped(InternalPlan):
     ) -> tuple[VmRow, Puts, list[LogEntry]]:
         name = group.resource_name(self.part)
         failure = entries.resource_failed(
-            vm.name, vm.owner, vm.epoch, self.reason, name, memory_outcome
+            vm.name, vm.owner, vm.epoch, self.reason, name, memory_outcome, cause=self.cause
         )
         if self.part == MACHINE and not self.has_run:
             failure = replace(failure, related=(entries.start_failed(vm.name, vm.owner, name),))

@@ -256,6 +256,9 @@ class VmStopped(Header):
     powered_off: bool = field(default=False, metadata=added_in(5, advisory=True))
     """The guest has turned itself off, which is no failure. `reason` is then `POWERED_OFF`."""
 
+    cause: str = field(default="", metadata=added_in(7, advisory=True))
+    """A code of `protocol.failure_causes`, if one applies."""
+
 
 @dataclass(frozen=True, slots=True)
 class VmNotSaved(Header):

@@ -271,8 +271,8 @@ def test_start_vm_creates_vm_and_reports_started() -> None:
 def test_failed_vm_is_reported_stopped_with_reason() -> None:
     core = running(member_agent())
 
-    assert sent_messages([*core.handle(VmFailed(VM, "Its worker ended."), 0.0)]) == [
-        VmStopped(CLUSTER, TERM, incarnation_of("a"), VM, E1, "Its worker ended.")
+    assert sent_messages([*core.handle(VmFailed(VM, "It ended.", cause="a-code"), 0.0)]) == [
+        VmStopped(CLUSTER, TERM, incarnation_of("a"), VM, E1, "It ended.", cause="a-code")
     ]
 
 

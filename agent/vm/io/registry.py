@@ -124,9 +124,9 @@ class VmManager:
         try:
             await work()
         except (ClusterError, OSError) as error:
-            powered_off = vm.worker is not None and vm.worker.is_powered_off
+            failure = _failure(name, vm, str(error))
             await self.discard(name, vm)
-            self._feed(VmFailed(name, str(error), powered_off))
+            self._feed(failure)
         else:
             vm.create_task = None
             self._feed(VmCreated(name))
@@ -347,12 +347,12 @@ class VmManager:
             self._spawn(self._clean_up_failed(name, vm, reason))
 
     async def _clean_up_failed(self, name: VmName, vm: VmInstance, reason: str) -> None:
-        powered_off = vm.worker is not None and vm.worker.is_powered_off
+        failure = _failure(name, vm, reason)
         await self._teardown(name, vm)
         name = self._name_of(vm) or name  # it is still listed if it was renamed meanwhile
         self._forget(name, vm)
         if not vm.is_destroy_requested:  # else VmDestroyed reports it, and the name may be reused
-            self._feed(VmFailed(name, reason, powered_off))
+            self._feed(replace(failure, vm=name))
 
     # ---- changing a running VM
 
@@ -612,3 +612,9 @@ def _observe_guest(name: VmName, vm: VmInstance, worker: VmWorker) -> GuestObser
     running = worker.state is WorkerState.RUNNING
     worker.mark_observed(running and not rate)
     return GuestObserved(name, running, worker.steps, rate, sample_services(vm))
+
+
+def _failure(name: VmName, vm: VmInstance, reason: str) -> VmFailed:
+    if vm.worker is None:
+        return VmFailed(name, reason)
+    return VmFailed(name, reason, vm.worker.is_powered_off, vm.worker.failure_cause)

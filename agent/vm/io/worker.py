@@ -39,6 +39,7 @@ from protocol.workload import block_bytes
 EXIT_DONE = 0
 EXIT_FAILED = 1
 EXIT_AGENT_GONE = 3
+EXIT_PROGRAM_FAILED = 4
 
 
 @dataclass(frozen=True, slots=True)

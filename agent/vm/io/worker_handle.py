@@ -25,8 +25,9 @@ from agent.storage.vdisk.io.ring import Ring, SlotState
 from agent.vm.holds import may_run
 from agent.vm.io.control_block import ControlBlock, LeasePage, Readiness, WorkerState
 from agent.vm.io.fork_server import ForkServer
-from agent.vm.io.worker import EXIT_DONE, WorkerConfig
+from agent.vm.io.worker import EXIT_DONE, EXIT_PROGRAM_FAILED, WorkerConfig
 from protocol.errors import NotReady
+from protocol.failure_causes import PROGRAM_EXITED
 from protocol.io.realtime import BoostPriority, boost
 from protocol.names import Epoch, Hold, VmSpec
 
@@ -86,6 +87,7 @@ class VmWorker:
         self._exit_reason: str | None = None
         self._guest_failure = ""
         self.is_powered_off = False
+        self.failure_cause = ""
         """The worker has exited because its Linux guest turned itself off."""
 
         """Why a Linux guest ended, if known. It says more than the worker's exit status."""
@@ -387,6 +389,8 @@ class VmWorker:
         reason = "" if self._is_emulated else self._control.reason
         if self.config.spec.guest is not None:
             self.is_powered_off = status == EXIT_DONE and not self._guest_failure
+            if status == EXIT_PROGRAM_FAILED and not self._guest_failure:
+                self.failure_cause = PROGRAM_EXITED
             self._guest_failure = self._guest_failure or reason
         self._exit_reason = f"{description}: {reason.rstrip('.')}" if reason else description
         self._changed.set()

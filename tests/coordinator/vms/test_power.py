@@ -15,6 +15,8 @@ from coordinator.vms.reconfigure import SetVm
 from coordinator.vms.roles import SetVmRole
 from coordinator.vms.saving import StopGroup
 from protocol import messages
+from protocol.event_ids import EventId
+from protocol.failure_causes import PROGRAM_EXIT_REASON, PROGRAM_EXITED
 from protocol.messages.power import NO_CONTACT, GuestHeartbeat, GuestReport
 from protocol.names import POWERED_OFF, Hold, LinuxGuest
 from protocol.workload import LINUX_WORKLOAD
@@ -46,10 +48,11 @@ def report(world, guest, holds=Hold.NONE):
     world.after(2)
 
 
-def power_off(world, reason=POWERED_OFF, powered_off=True):
+def power_off(world, reason=POWERED_OFF, powered_off=True, **fields):
     agent = world["a"]
     head = agent.known, agent.term, agent.incarnation
-    agent.send(messages.VmStopped(*head, VM, agent.vms.pop(VM), reason, powered_off=powered_off))
+    epoch = agent.vms.pop(VM)
+    agent.send(messages.VmStopped(*head, VM, epoch, reason, powered_off=powered_off, **fields))
     world.after(3)
 
 
@@ -96,6 +99,24 @@ def test_only_an_older_agent_reports_a_power_off_by_its_reason(revision, reason,
     power_off(world, reason, powered_off)
 
     assert world.vm(VM)["wish"] == wish
+
+
+@pytest.mark.parametrize(
+    ("revision", "reason", "sent", "logged"),
+    [
+        (7, "In other words.", PROGRAM_EXITED, PROGRAM_EXITED),
+        (7, f"QEMU died. Its console: {PROGRAM_EXIT_REASON} 1.", "", None),
+        (6, f"{PROGRAM_EXIT_REASON} 1.", "", PROGRAM_EXITED),
+    ],
+)
+def test_only_an_older_agent_reports_a_failed_program_by_its_reason(revision, reason, sent, logged):
+    world = with_linux(revision=revision)
+
+    power_off(world, reason, powered_off=False, cause=sent)
+
+    events = [row.value for row in world.store.range("event/", limit=1000)]
+    (event,) = [event for event in events if event["id"] == EventId.RESOURCE_FAILED]
+    assert event.get("cause") == logged
 
 
 def test_guest_that_ignores_shutdown_is_turned_off_after_timeout():

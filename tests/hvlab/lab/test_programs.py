@@ -4,16 +4,16 @@ import random
 
 import pytest
 
-from agent.vm.qemu.program_exit import describe_exit
 from coordinator.eventlog.entries import resource_failed
 from hvlab import Refused
 from hvlab.io.program_exec import exec_script
 from hvlab.io.program_files import pack_files
 from hvlab.lab._port_wait import find_exit
 from protocol.event_ids import EventId
+from protocol.failure_causes import PROGRAM_EXITED
 from protocol.program_files import COMPRESSED_BYTES_MAX, CONTENT_BYTES_MAX
 
-EXIT = resource_failed("db", "node1", 1, describe_exit(1, b"", None)).data(0.0, 1)
+EXIT = resource_failed("db", "node1", 1, "It ended.", cause=PROGRAM_EXITED).data(0.0, 1)
 CRASH = resource_failed("The program exited with status", "node1", 1, "QEMU died").data(0.0, 1)
 NODE_LOST = {"id": EventId.RESOURCE_FAILED, "text": "lost with node node1"}
 READY = {"id": EventId.GUEST_READY, "text": ""}

@@ -29,6 +29,7 @@ from agent.vm.io.worker import (
     EXIT_AGENT_GONE,
     EXIT_DONE,
     EXIT_FAILED,
+    EXIT_PROGRAM_FAILED,
     AgentGone,
     SharedResources,
     WorkerConfig,
@@ -553,7 +554,7 @@ class QemuWorker:
         if not status:
             return self._report_exit(EXIT_DONE, POWERED_OFF)
         reason = describe_exit(status, output, self._config.spec.processor)
-        return self._report_exit(EXIT_FAILED, reason)
+        return self._report_exit(EXIT_PROGRAM_FAILED, reason)
 
     def _report_exit(self, status: int, reason: str) -> int:
         self._control.set_reason(reason)
