@@ -6,7 +6,9 @@ using System.Text.RegularExpressions;
 namespace Hvlab.Rehearsal;
 
 /// <summary>Finds the commands that change a lab in a script's text, and records which of them a run reaches.</summary>
-/// <remarks>lab/windows/rehearsal/outline.py compares the two. The call log already has the calls of hvlab's cmdlets.</remarks>
+/// <remarks>
+/// lab/windows/rehearsal/outline.py compares the two. The call log already has the calls of hvlab's cmdlets.
+/// </remarks>
 static class ChangingCommands
 {
     /// <summary>Those outside the catalogue: each with its name, and then its aliases.</summary>
