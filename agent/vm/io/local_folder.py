@@ -53,6 +53,9 @@ class LocalDisk:
     async def flush(self) -> None:
         await _in_thread(os.fdatasync, self._fd)
 
+    async def prepare_write(self, offset: int, length: int) -> None:
+        """A local file needs no preparation."""
+
     async def grow(self, size_bytes: int) -> None:
         if size_bytes > self.size_bytes:
             await _in_thread(os.ftruncate, self._fd, size_bytes)

@@ -547,21 +547,36 @@ class ClientDriver:
                 return False
         return True
 
-    async def prepare_write(self, handle: int, offset: int, length: int) -> None:
-        """Have a range converted with one request, before it is written in pieces."""
+    async def prepare_write(
+        self, handle: int, offset: int, length: int, *, is_exact: bool = False
+    ) -> None:
+        """Have a range converted with one request, before it is written in pieces.
+
+        With `is_exact`, nothing is preallocated beyond the range.
+        """
         route = self._route(handle, offset, length, writes=True)
         if isinstance(route, client_events.ConvertFirst):
-            await self._convert(handle, route.mode_seq, route.grant, offset, length)
+            await self._convert(
+                handle, route.mode_seq, route.grant, offset, length, is_exact=is_exact
+            )
 
     async def _convert(
-        self, handle: int, mode_seq: int, grant: int, offset: int, length: int
+        self,
+        handle: int,
+        mode_seq: int,
+        grant: int,
+        offset: int,
+        length: int,
+        *,
+        is_exact: bool = False,
     ) -> None:
         link, epoch = self._link, self.client.epoch
         preallocator = self._preallocators.setdefault(handle, Preallocator())
         if link is None or preallocator.covers(offset, length):
             await (asyncio.sleep(0) if link is None else self._wait_for_wake())
             return
-        low, high = preallocator.start(offset, length, self.size_bytes(handle))
+        limit = offset + length if is_exact else self.size_bytes(handle)
+        low, high = preallocator.start(offset, length, limit)
         try:
             with (
                 self._in_flight.track(mode_seq),

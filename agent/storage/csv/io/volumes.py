@@ -78,6 +78,9 @@ class VolumeFile:
         await self._driver.prepare_write(self._handle, offset, len(data))
         await self._driver.bulk_writes.run(write, offset, data, self._bulk_order)
 
+    async def prepare_write(self, offset: int, length: int) -> None:
+        await self._run(self._driver.prepare_write(self._handle, offset, length, is_exact=True))
+
     async def flush(self) -> None:
         await self._run(self._driver.flush(self._handle))
 

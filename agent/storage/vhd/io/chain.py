@@ -117,6 +117,14 @@ class Chain:
         finally:
             self._leave()
 
+    async def prepare_write(self, span: range) -> None:
+        """Allocate a range of the top layer, so that the writes to it need not wait for that."""
+        await self._enter()
+        try:
+            await self.layers[0].prepare_write(span)
+        finally:
+            self._leave()
+
     async def flush(self) -> None:
         await self._enter()
         try:

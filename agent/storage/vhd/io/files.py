@@ -54,6 +54,10 @@ class RawFile(VirtualDisk, Protocol):
         """Durably extend the file with zeros to at least this size."""
         ...
 
+    async def prepare_write(self, offset: int, length: int) -> None:
+        """Do now what the first write to a range would wait for. The content does not change."""
+        ...
+
 
 class FileStore(Protocol):
     """Volumes or folders of raw files. All methods may raise `ClusterError` or `OSError`."""

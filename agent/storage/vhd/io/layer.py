@@ -140,6 +140,10 @@ class Layer:
     async def make_room(self, ranges: Sequence[range]) -> None:
         """Reserve the space for writes to these ranges. A fixed disk has it already."""
 
+    async def prepare_write(self, span: range) -> None:
+        """Do now what the first write to a range would wait for. The content does not change."""
+        await self.file.prepare_write(span.start, len(span))
+
     async def resize(self, size_bytes: int) -> None:
         if size_bytes < self.size_bytes:
             raise BadRange(
@@ -176,6 +180,7 @@ class SparseLayer(Layer):
         self._table = table
         self._bitmaps: dict[int, int] = {}
         self._bitmap_locks = weakref.WeakValueDictionary[int, asyncio.Lock]()
+        self._prepare_lock = asyncio.Lock()
         self._waiting_bits: list[tuple[int, int]] = []
         self._free_at = self._reserved_to = file.size_bytes
         """Unused space in the file, which this handle has added. A later one does not use it."""
@@ -344,6 +349,14 @@ class SparseLayer(Layer):
             if missing and end > self._reserved_to:
                 await self._extend(end)
                 self._reserved_to = self.file.size_bytes - FOOTER_BYTES
+
+    async def prepare_write(self, span: range) -> None:
+        async with self._prepare_lock:  # or two calls would count on the same room
+            await self.make_room([span])
+            if self._free_at < self._reserved_to:
+                await self.file.prepare_write(self._free_at, self._reserved_to - self._free_at)
+            for part in split_range(span, self._table.block_bytes):
+                await self._allocate(part.start // self._table.block_bytes)
 
     @property
     def _stride_bytes(self) -> int:

@@ -123,6 +123,9 @@ class MemoryFile:
         if sectors:
             self._store.changed()
 
+    async def prepare_write(self, offset, length):
+        pass
+
     async def grow(self, size_bytes):
         assert self._writable
         await asyncio.sleep(0)
