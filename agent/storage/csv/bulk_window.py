@@ -32,7 +32,10 @@ class Piece:
 class BulkWindow:
     """One direction of one volume. Call `send` only while it `has_room`."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, piece_bytes_max: int = PAYLOAD_BYTES_MAX, slack: float = 1.0) -> None:
+        """`slack` multiplies the latency that the window aims at."""
+        self._slack = slack
+        self._piece_bytes_max = piece_bytes_max
         self._window_bytes: float = PIECE_BYTES_MIN
         self._in_flight_bytes = 0
         self._delivered_bytes = 0
@@ -51,7 +54,7 @@ class BulkWindow:
             # This piece waits behind no other, so it shows whether the path's delay has grown.
             self._lowest_latency_s = math.inf
         units = max(1, int(self._window_bytes) // PIECES_PER_WINDOW // PIECE_BYTES_MIN)
-        size_bytes = min(units * PIECE_BYTES_MIN, PAYLOAD_BYTES_MAX, remaining_bytes)
+        size_bytes = min(units * PIECE_BYTES_MIN, self._piece_bytes_max, remaining_bytes)
         self._in_flight_bytes += size_bytes
         return Piece(size_bytes=size_bytes, sent_at=now, delivered_bytes=self._delivered_bytes)
 
@@ -63,7 +66,8 @@ class BulkWindow:
         self._delivered_bytes += piece.size_bytes
         latency_s = max(now - piece.sent_at, 1e-4)  # an event loop's clock counts milliseconds
         self._lowest_latency_s = min(self._lowest_latency_s, latency_s)
-        target_s = min(LATENCY_GAIN * self._lowest_latency_s + QUEUE_S, TARGET_LATENCY_MAX_S)
+        target_s = self._slack * (LATENCY_GAIN * self._lowest_latency_s + QUEUE_S)
+        target_s = min(target_s, TARGET_LATENCY_MAX_S)
         rate_bytes_per_s = (self._delivered_bytes - piece.delivered_bytes) / latency_s
         wanted_bytes = rate_bytes_per_s * target_s
         if latency_s > target_s:

@@ -12,12 +12,14 @@ folder; these back the group's "Virtual Machine Configuration" resource.
 import asyncio
 import contextlib
 import os
-from collections.abc import Awaitable, Callable, Coroutine, Sequence
+from collections import defaultdict
+from collections.abc import Awaitable, Callable, Coroutine, Iterable, Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Any, TypeVar
 
+from agent.storage.csv.io.bulk import CopyQueue
 from agent.storage.errors import FileExists
 from agent.storage.vdisk.io.interface import DiskThread, VhdFolder, VirtualDisk
 from agent.vm.checkpoints.io.copies import copy_frozen
@@ -31,7 +33,7 @@ from protocol.checkpoints.files import tree_path
 from protocol.checkpoints.tree import NO_TREE, Tree
 from protocol.errors import Refused
 from protocol.io.breakpoints import JobKind
-from protocol.names import NO_VOLUME, Epoch, VmDisk, VmName, VmSpec
+from protocol.names import NO_VOLUME, Epoch, VmDisk, VmName, VmSpec, VolumeName
 from protocol.vm_files import VhdPath, configuration_path, registration_name, state_folder
 from protocol.workload import check_workload_disks
 
@@ -50,12 +52,20 @@ class VmStorage:
         self._volumes = volumes
         self._local = LocalFolder(folder)
         self._prepared: dict[VmName, PreparedDisks] = {}
+        self._copy_queues = defaultdict[frozenset[VolumeName], CopyQueue](CopyQueue)
 
     @property
     def volumes(self) -> VhdFolder:
         if self._volumes is None:
             raise Refused("This node has no storage for virtual disks.")
         return self._volumes
+
+    def copy_queue(self, volumes: Iterable[VolumeName]) -> CopyQueue:
+        """Return the queue of the storage moves between these volumes. Use it on the disk loop.
+
+        With a window each, they would mistake each other's data for the path's delay, and grow.
+        """
+        return self._copy_queues[frozenset(volumes)]
 
     @property
     def scratch(self) -> LocalFolder:

@@ -86,8 +86,10 @@ class StorageMover:
         """Start mirroring all disks, then copy them. Runs on the disk thread's event loop."""
         for disk, destination in zip(self._disks, new_disks.disks, strict=True):
             disk.mirror(destination, self._on_mirror_error)
+        specs = filter(None, [self._source, self.order.spec])
+        queue = self._storage.copy_queue(disk.volume for spec in specs for disk in spec.disks)
         for disk in self._disks:
-            await disk.copy(self._on_copied)
+            await disk.copy(self._on_copied, queue)
 
     def _on_copied(self, length: int) -> None:
         self._copied_bytes += length

@@ -34,6 +34,16 @@ async def timed(work):
     return now() - began_at
 
 
+async def longest_wait_s(request, beside):
+    running = asyncio.create_task(beside)
+    waits = []
+    while not running.done():
+        waits.append(await timed(request()))
+        await advance(0.1)
+    await running
+    return max(waits)
+
+
 class ShapedLun(MemoryLun):
     """One connection: a command waits for all that was sent before it, and so does its answer."""
 

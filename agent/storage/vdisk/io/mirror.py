@@ -7,18 +7,25 @@ destination. The caller decides the outcome, with `abort_mirror` or `switch`.
 """
 
 import asyncio
+from collections import deque
 from collections.abc import Callable, Coroutine, Sequence
 from typing import Any
 
+from agent.storage.csv.io.bulk import CopyQueue
 from agent.storage.io.concurrency import complete_all
 from agent.storage.io.progress import ProgressWatch
 from agent.storage.vdisk.io.interface import VirtualDisk
 from agent.storage.vhd.blocks import merge_ranges, overlaps, split_range
+from agent.storage.vhd.io.chain import Chain
 from agent.storage.vhd.io.operations import differing_part
 from agent.storage.vhd.io.pipeline import copy_chunks
 from protocol.errors import ClusterError
 
 CHUNK_BYTES = 1 << 20
+IN_FLIGHT_CHUNKS_MAX = 8
+"""Enough for a window of reads and one of writes at 1 Gbit/s."""
+
+PREPARE_AHEAD_BYTES = 16 << 20
 STALL_TIMEOUT_S = 5.0
 """A destination that has made no progress for this long is reported as failing."""
 
@@ -87,6 +94,11 @@ class MirroredDisk:
         self._rewritten: dict[range, list[range]] = {}
         """For each chunk that the guest may write to during its copy, what it has written."""
 
+        self._unprepared: deque[range] = deque()
+        """The ranges to copy for which the destination has not been asked to prepare."""
+
+        self._preparing: set[asyncio.Task[None]] = set()
+        self._copy_order = asyncio.Lock()
         self._waiters: set[asyncio.Future[None]] = set()
 
     @property
@@ -184,16 +196,19 @@ class MirroredDisk:
             await self._wait_for_change()
         await replica.disk.close()
 
-    async def copy(self, on_progress: Callable[[int], None]) -> None:
+    async def copy(
+        self, on_progress: Callable[[int], None], queue: CopyQueue | None = None
+    ) -> None:
         """Copy what is allocated, calling `on_progress` with each advance through the disk.
 
         Returns when the replicas are identical and the destination is flushed. Cancel it before
-        calling `abort_mirror`.
+        calling `abort_mirror`. Copies between the same volumes should share a `queue`.
         """
         done = 0
+        queue = queue or CopyQueue()
 
         async def copy_with_retries(part: range) -> None:
-            while not await self._copy_chunk(part):  # noqa: ASYNC110 - retry loop
+            while not await self._copy_chunk(part, queue):  # noqa: ASYNC110 - retry loop
                 await asyncio.sleep(RETRY_INTERVAL_S)
 
         def on_copied(part: range) -> None:
@@ -202,12 +217,20 @@ class MirroredDisk:
             done = part.stop
 
         ranges = await self._ranges_to_copy()
+        self._unprepared = deque(
+            span for whole in ranges for span in split_range(whole, PREPARE_AHEAD_BYTES)
+        )
         parts = (part for whole in ranges for part in split_range(whole, CHUNK_BYTES))
-        await copy_chunks(parts, copy_with_retries, on_copied)
+        await copy_chunks(parts, copy_with_retries, on_copied, in_flight_max=IN_FLIGHT_CHUNKS_MAX)
         if done < self.size_bytes:
             on_progress(self.size_bytes - done)
-        while not await self._run_on_mirror(lambda disk: disk.flush()):  # noqa: ASYNC110 - retry loop
+        while not await self._run_on_mirror(self._finish_copy):  # noqa: ASYNC110 - retry loop
             await asyncio.sleep(RETRY_INTERVAL_S)
+
+    async def _finish_copy(self, destination: VirtualDisk) -> None:
+        if self._preparing:  # another node may open the file next, and read its block table
+            await asyncio.wait(self._preparing)
+        await destination.flush()
 
     async def _ranges_to_copy(self) -> list[range]:
         while self._main.unmirrored_requests:  # they may still allocate blocks
@@ -226,14 +249,14 @@ class MirroredDisk:
             except (ClusterError, OSError):  # the guest's own requests report errors on the source
                 await asyncio.sleep(RETRY_INTERVAL_S)
 
-    async def _copy_chunk(self, part: range) -> bool:
+    async def _copy_chunk(self, part: range, queue: CopyQueue) -> bool:
         """Copy one chunk. Return False if it must be retried."""
         self._copying.append(part)
         try:
             await self._wait_for_writes(part)
             self._rewritten[part] = []
             self._notify()
-            if not await self._copy_range(part):
+            if not await self._copy_in_pieces(part, queue):
                 return False
             # From here on the guest's writes wait, so the second pass is the last.
             rewritten = merge_ranges(self._rewritten.pop(part))
@@ -248,21 +271,62 @@ class MirroredDisk:
         while any(overlaps(part, other) for other in self._writing):
             await self._wait_for_change()
 
+    async def _copy_in_pieces(self, part: range, queue: CopyQueue) -> bool:
+        failed_offsets: set[int] = set()
+
+        # Neither raises, as that would cancel the other pieces and end their iSCSI session.
+        async def read(offset: int, piece: memoryview) -> None:
+            if not await self._read_source(offset, piece):
+                failed_offsets.add(offset)
+
+        async def write(offset: int, piece: memoryview) -> None:
+            if not failed_offsets and not await self._write_destination(offset, piece):
+                failed_offsets.add(offset)
+
+        buffer = memoryview(bytearray(len(part)))
+        await queue.run(read, write, part.start, buffer, self._copy_order)
+        return not failed_offsets
+
     async def _copy_range(self, part: range) -> bool:
-        offset = part.start
+        """Copy without waiting in the queue, because the guest's writes wait for this."""
         data = memoryview(bytearray(len(part)))
+        if not await self._read_source(part.start, data):
+            return False
+        return await self._write_destination(part.start, data)
+
+    async def _read_source(self, offset: int, into: memoryview) -> bool:
         try:
-            await self._main.disk.read_into(offset, data)
+            await self._main.disk.read_into(offset, into)
         except (ClusterError, OSError):
             return False  # the guest's own requests report errors on the source
+        return True
+
+    async def _write_destination(self, offset: int, data: memoryview) -> bool:
         if data.tobytes() == ZERO_CHUNK[: len(data)]:
             # Skip writing zeros if possible: unwritten blocks of a new file are read without
             # disk I/O.
-            existing = memoryview(bytearray(len(part)))
+            existing = memoryview(bytearray(len(data)))
             read = await self._run_on_mirror(lambda disk: disk.read_into(offset, existing))
             if read and existing.tobytes() == data.tobytes():
                 return True
+        self._prepare_ahead(offset)
         return await self._run_on_mirror(lambda disk: disk.write(offset, (data,)))
+
+    def _prepare_ahead(self, offset: int) -> None:
+        """Have the destination allocate what follows, or the link would idle at each first write.
+
+        Only data leads here, so a long run of zeros stays unallocated. Errors are ignored, because
+        the write tries again and reports them.
+        """
+        replica = self._mirror
+        if replica is None or not isinstance(replica.disk, Chain):
+            return
+        while self._unprepared and self._unprepared[0].start < offset + PREPARE_AHEAD_BYTES:
+            span = self._unprepared.popleft()
+            if remaining := range(max(span.start, offset), span.stop):
+                task = replica.spawn(replica.disk.prepare_write(remaining))
+                self._preparing.add(task)
+                task.add_done_callback(self._preparing.discard)
 
     async def _run_on_mirror(self, operation: Callable[[VirtualDisk], Work]) -> bool:
         """Run `operation` on the destination. Return False on failure, and report any error."""

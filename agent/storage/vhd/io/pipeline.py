@@ -20,6 +20,8 @@ async def copy_chunks(
     chunks: Iterable[range],
     copy_chunk: Callable[[range], Awaitable[None]],
     on_copied: Callable[[range], None],
+    *,
+    in_flight_max: int = IN_FLIGHT_CHUNKS_MAX,
 ) -> None:
     """Copy the chunks, and call `on_copied` for each of them in order.
 
@@ -27,7 +29,7 @@ async def copy_chunks(
     """
     loop = asyncio.get_running_loop()
     in_flight: deque[tuple[range, asyncio.Task[float]]] = deque()
-    limit = 1
+    limit = IN_FLIGHT_CHUNKS_MIN
 
     async def copy_timed(chunk: range) -> float:
         began_at = loop.time()
@@ -49,7 +51,7 @@ async def copy_chunks(
                 if took_s > SLOW_CHUNK_S:
                     limit = max(IN_FLIGHT_CHUNKS_MIN, limit - 1)
                 else:
-                    limit = min(IN_FLIGHT_CHUNKS_MAX, limit + 1)
+                    limit = min(in_flight_max, limit + 1)
         while in_flight:
             await finish_oldest()
     finally:

@@ -1,7 +1,5 @@
 """Volumes over links with a rate: the bytes sent, the guests' waits and the timeouts."""
 
-import asyncio
-
 import pytest
 
 from agent.storage.errors import NoSpace, PathLost
@@ -15,6 +13,7 @@ from tests.agent.storage.shaped_san import (
     MBIT,
     MIB,
     in_virtual_time,
+    longest_wait_s,
     now,
     shaped_cluster,
     timed,
@@ -41,16 +40,6 @@ async def fill(disk, piece=CHUNK):
 async def verify(disk):
     for at in range(0, disk.size_bytes, len(CHUNK)):
         assert await read_bytes(disk, at, len(CHUNK)) == CHUNK.tobytes()
-
-
-async def longest_wait_s(request, beside):
-    running = asyncio.create_task(beside)
-    waits = []
-    while not running.done():
-        waits.append(await timed(request()))
-        await advance(0.1)
-    await running
-    return max(waits)
 
 
 @pytest.mark.parametrize("mode", [VolumeMode.DIRECT, VolumeMode.REDIRECTED])
