@@ -23,6 +23,13 @@ ROUND_TRIPS = 1.5
 QUEUE_S = 0.003
 """Added to the window, so that a short link stays busy while either end waits for a CPU."""
 
+HOST_DELAY_MAX_S = 0.003
+"""This much of a measured round trip may be due to the source's own batches.
+
+A probe waits for the hosts' CPUs, and a relay forwards it together with the batch behind it. So
+this part of the window counts as queue, and stays only if the link needs it.
+"""
+
 QUEUE_SHARE_MIN = 0.15
 FULL_SHARE = 0.95
 """The link counts as full at this share of its best rate."""
@@ -30,6 +37,12 @@ FULL_SHARE = 0.95
 TRIAL_MIN_S = 0.01
 TRIAL_ROUND_TRIPS = 8
 """For how long the rate is measured before the queue changes again."""
+
+BEST_RATE_TRIALS = 5
+"""The best rate is a median of this many, so that neither the start nor a burst decides it.
+
+The first ones have the longest queue. A rate taken with a short one would hide an idle link.
+"""
 
 BATCHES_PER_WINDOW = 3
 BATCH_PAGES_MIN = 2
@@ -71,7 +84,7 @@ class QueueShare:
         self.share = 1.0
         self._since_s = now
         self._pages = 0
-        self._mean_pages_per_s = 0.0
+        self._rates: deque[float] = deque(maxlen=BEST_RATE_TRIALS)
         self._best_pages_per_s = 0.0
 
     def on_receipt(self, pages: int, round_trip_s: float, now: float) -> None:
@@ -82,11 +95,13 @@ class QueueShare:
         pages_per_s = self._pages / trial_s
         self._since_s = now
         self._pages = 0
-        mean_pages_per_s = self._mean_pages_per_s or pages_per_s
-        self._mean_pages_per_s = 0.75 * mean_pages_per_s + 0.25 * pages_per_s
+        self._rates.append(pages_per_s)
+        if len(self._rates) < BEST_RATE_TRIALS:
+            return
         if self.share == 1:  # a lower rate is not the fault of this queue
             self._best_pages_per_s *= 0.999
-        self._best_pages_per_s = max(self._best_pages_per_s, self._mean_pages_per_s)
+        median_pages_per_s = sorted(self._rates)[BEST_RATE_TRIALS // 2]
+        self._best_pages_per_s = max(self._best_pages_per_s, median_pages_per_s)
         is_full = pages_per_s >= FULL_SHARE * self._best_pages_per_s
         self.share = min(max(self.share * (0.8 if is_full else 1.4), QUEUE_SHARE_MIN), 1.0)
 
@@ -121,8 +136,10 @@ class SendWindow:
             return pages_max
         if self._is_probe_due:
             return BATCH_PAGES_MIN if self._is_drained else 0
-        queue_pages = self._pages_per_s * QUEUE_S + BURST_GAIN * sum(self._bursts_pages) / SAMPLES
-        window_pages = self._pages_per_s * ROUND_TRIPS * self._round_trip_s
+        host_delay_s = min(self._round_trip_s, HOST_DELAY_MAX_S)
+        queue_pages = self._pages_per_s * (QUEUE_S + ROUND_TRIPS * host_delay_s)
+        queue_pages += BURST_GAIN * sum(self._bursts_pages) / SAMPLES
+        window_pages = self._pages_per_s * ROUND_TRIPS * (self._round_trip_s - host_delay_s)
         window_pages += queue_pages * (1.0 if self._queue is None else self._queue.share)
         window_pages = max(window_pages, BATCHES_PER_WINDOW * BATCH_PAGES_MIN)
         batch_pages = window_pages / BATCHES_PER_WINDOW

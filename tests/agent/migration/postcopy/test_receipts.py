@@ -6,7 +6,7 @@ from statistics import median
 import numpy as np
 import pytest
 
-from agent.migration.postcopy.receipts import GuestWaits, SendWindow
+from agent.migration.postcopy.receipts import QUEUE_SHARE_MIN, GuestWaits, QueueShare, SendWindow
 from protocol.errors import BadBatch
 from protocol.names import PAGE_BYTES
 
@@ -58,6 +58,29 @@ def test_queue_shrinks_to_a_millisecond_while_a_gigabit_link_stays_full():
 
     assert median(queued) / pages_per_s <= 0.001
     assert delivered >= 0.97 * pages_per_s * DURATION_S
+
+
+def test_queue_also_shrinks_if_the_hosts_make_the_round_trip_look_longer():
+    pages_per_s = 125e6 / PAGE_BYTES
+    delivered, queued = transfer(pages_per_s, lambda _: 0.002)
+
+    assert median(queued) / pages_per_s <= 0.001
+    assert delivered >= 0.93 * pages_per_s * DURATION_S
+
+
+def share_after(pages_of_trials):
+    queue = QueueShare(0.0)
+    for trial, pages in enumerate(pages_of_trials, start=1):
+        queue.on_receipt(pages, 0.0002, trial * 0.02)
+    return queue.share
+
+
+def test_one_burst_does_not_make_a_full_link_look_idle():
+    assert share_after([300] * 10 + [900] + [300] * 20) == QUEUE_SHARE_MIN
+
+
+def test_queue_stays_long_until_the_rate_of_the_link_is_known():
+    assert share_after([100, 200, 300, 300]) == 1
 
 
 def test_window_recovers_when_other_traffic_lengthens_the_round_trip():
