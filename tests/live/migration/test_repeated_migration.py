@@ -28,14 +28,15 @@ san: {luns: [{name: data1, size: 64MiB, use: volume}]}
 """
 
 
-async def stopped(cluster: Cluster) -> int:
-    """How many entries the guest had counted when it was turned off."""
+async def stopped(cluster: Cluster, steps_min: int) -> int:
+    """Turn the guest off once it has reported more than `steps_min` entries. Return that report."""
 
     async def reported_steps() -> int | None:
-        """None of a node that has not looked since the guest came."""
-        return int((await cluster.vm("led1"))["steps"]) or None
+        """The count is from the last heartbeat, which can be many migrations old."""
+        steps = int((await cluster.vm("led1"))["steps"])
+        return steps if steps > steps_min else None
 
-    counted = await until("its node does not tell its steps", reported_steps)
+    counted = await until("its node does not report enough steps", reported_steps)
     await cluster.api.post("/vms/led1/stop")
 
     async def off() -> bool | None:
@@ -72,10 +73,10 @@ async def test_a_ledger_has_no_gap_and_no_repeat_after_many_migrations(
             to = "node1" if number % 2 else "node2"
             record = await cluster.wait_ended(await cluster.migrate("led1", to))
             assert record["outcome"] == "completed", record["reason"]
-        counted = await stopped(cluster)
+        counted = await stopped(cluster, count)
         entries = await asyncio.to_thread(found_on, cluster)
 
         assert [entry.sequence for entry in entries] == list(range(1, len(entries) + 1))
-        assert len(entries) >= counted > count
+        assert len(entries) >= counted
         assert [entry.link for entry in entries[1:]] == [entry.sum for entry in entries[:-1]]
         assert len({entry.epoch for entry in entries}) > count / 2, "it wrote between moves"
