@@ -16,6 +16,9 @@ from lab.verify.chaos.storage.evidence import LedgerEntry
 pytestmark = [pytest.mark.live, pytest.mark.slow]
 
 ENTRY_BYTES = 4096
+BACK_TO_BACK = 5
+"""After this many migrations, the guest must have written before the next one begins."""
+
 TOPOLOGY = """\
 name: ping-pong
 timing: {delay: 250ms, threshold: 5}
@@ -28,22 +31,23 @@ san: {luns: [{name: data1, size: 64MiB, use: volume}]}
 """
 
 
-async def stopped(cluster: Cluster, steps_min: int) -> int:
-    """Turn the guest off once it has reported more than `steps_min` entries. Return that report."""
+async def steps_above(cluster: Cluster, steps_min: int) -> int:
+    """Wait for such a count. It comes with the heartbeats, so it can be many migrations old."""
 
     async def reported_steps() -> int | None:
-        """The count is from the last heartbeat, which can be many migrations old."""
         steps = int((await cluster.vm("led1"))["steps"])
         return steps if steps > steps_min else None
 
-    counted = await until("its node does not report enough steps", reported_steps)
+    return await until("its node does not report more steps", reported_steps)
+
+
+async def stop(cluster: Cluster) -> None:
     await cluster.api.post("/vms/led1/stop")
 
     async def off() -> bool | None:
         return True if (await cluster.vm("led1"))["state"] == "Offline" else None
 
     await until("it did not stop", off)
-    return counted
 
 
 def found_on(cluster: Cluster) -> Sequence[LedgerEntry]:
@@ -69,14 +73,18 @@ async def test_a_ledger_has_no_gap_and_no_repeat_after_many_migrations(
             },
         )
         await cluster.wait_online("led1", 10)
+        counted = 0
         for number in range(count):
             to = "node1" if number % 2 else "node2"
             record = await cluster.wait_ended(await cluster.migrate("led1", to))
             assert record["outcome"] == "completed", record["reason"]
-        counted = await stopped(cluster, count)
+            if (number + 1) % BACK_TO_BACK == 0:
+                counted = await steps_above(cluster, counted + BACK_TO_BACK)
+        await stop(cluster)
         entries = await asyncio.to_thread(found_on, cluster)
 
         assert [entry.sequence for entry in entries] == list(range(1, len(entries) + 1))
         assert len(entries) >= counted
+        assert counted > count
         assert [entry.link for entry in entries[1:]] == [entry.sum for entry in entries[:-1]]
         assert len({entry.epoch for entry in entries}) > count / 2, "it wrote between moves"
