@@ -15,7 +15,7 @@ docs/how-to/testing-your-cluster.md.
 import importlib
 from typing import TYPE_CHECKING
 
-__version__ = "0.9.0"
+__version__ = "0.10.0"
 
 if TYPE_CHECKING:
     from hvlab._public import *  # noqa: F403

@@ -18,8 +18,8 @@ from typing import Any
 
 from protocol.errors import PeerTooOld
 
-PROTOCOL_REVISION = 7
-"""Raised once in each release. 0.3.0 has 1, and 0.8.0 has 6."""
+PROTOCOL_REVISION = 8
+"""Raised once in each release. 0.3.0 has 1, and 0.9.0 has 7."""
 
 BASE_REVISION = 2
 """That of 0.4.0. It is assumed of a peer until that shows a newer one, and needs no declaration."""
