@@ -15,6 +15,7 @@ from cli.sse import ServerEvent
 from hvlab.io.client import PREFIX, RETRY_INTERVAL_S, RETRY_TIMEOUT_S, STATUS, ApiClient
 from hvlab.io.http import redact
 from protocol.error_codes import ErrorCode
+from protocol.io import timeouts
 
 REJECTED_PROBE_TIMEOUT_S = 2.0
 ACCESS_ERRORS = (ErrorCode.STORE_ACCESS_DENIED, ErrorCode.INVALID_TOKEN, ErrorCode.TLS_REQUIRED)
@@ -49,7 +50,7 @@ class Client(ApiClient, Reads):
 
         async def ask(url: str) -> list[dict[str, Any]]:
             try:
-                async with asyncio.timeout(REJECTED_PROBE_TIMEOUT_S):
+                async with timeouts.timeout(REJECTED_PROBE_TIMEOUT_S):
                     status = await self._http.request(url, "GET", f"{STATUS}/summary", None, None)
             except TimeoutError:
                 return []

@@ -17,7 +17,7 @@ import rich.console
 from cli.errors import BadContainerImage, Interrupted, NoLinuxImage, UsageError
 from cli.io.client import Client
 from cli.session import CommonOptions, Renderables, UpdateView
-from protocol.io import export_folder
+from protocol.io import export_folder, timeouts
 from protocol.io.text_file import read_input_line, read_text_file
 
 FILE_BYTES_MAX = 4 * 2**20
@@ -115,7 +115,7 @@ class LiveSession:
             await asyncio.sleep(seconds)
             return
         with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(seconds):
+            async with timeouts.timeout(seconds):
                 await self._presses.woken.wait()
         self._presses.woken.clear()
 

@@ -1,6 +1,5 @@
 """The views of live migrations: the list of all, and the report on one."""
 
-import asyncio
 import contextlib
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
@@ -20,6 +19,7 @@ from console.model.state import ClusterState
 from console.model.targets import Target
 from protocol.api.attempts import Attempt
 from protocol.error_codes import ErrorCode
+from protocol.io import timeouts
 from protocol.units import format_duration, format_ms
 
 if TYPE_CHECKING:
@@ -79,7 +79,7 @@ class Report:
             return
         path = f"/attempts/{attempt['attempt']}"
         with contextlib.suppress(CliError, TimeoutError):  # the page's banner reports lost contact
-            async with asyncio.timeout(REQUEST_TIMEOUT_S):
+            async with timeouts.timeout(REQUEST_TIMEOUT_S):
                 if report.is_running(attempt):
                     await self._fetch_map(attempt, f"{path}/memory")
                 else:

@@ -19,6 +19,7 @@ from cli.io.http import Http
 from cli.paths import path as path_of
 from console.model.state import CLUSTER, EVENTS_MAX, ClusterState, Data
 from hvlab.io.client import PREFIX, is_downgrade
+from protocol.io import timeouts
 
 FindApis = Callable[[], Sequence[str]]
 """Returns the URL of each coordinator. They may change when a lab is resumed."""
@@ -102,7 +103,7 @@ class Feed:
     ) -> None:
         """Wait for the stream to catch up with a change. Gives up silently."""
         with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(timeout_s):
+            async with timeouts.timeout(timeout_s):
                 while not is_reached(self.state):
                     await self._published.wait()
 
@@ -152,7 +153,7 @@ class Feed:
     async def _get(self, url: str, path: str) -> Any:
         path, _, query = path.partition("?")
         try:
-            async with asyncio.timeout(ANSWER_TIMEOUT_S):
+            async with timeouts.timeout(ANSWER_TIMEOUT_S):
                 return await self._http.request(url, "GET", path, dict(parse_qsl(query)), None)
         except TimeoutError:
             raise NoApi(f"the coordinator did not answer within {ANSWER_TIMEOUT_S:g} s") from None
@@ -259,7 +260,7 @@ class Feed:
 
 async def _wait(event: asyncio.Event, timeout_s: float) -> None:
     with contextlib.suppress(TimeoutError):
-        async with asyncio.timeout(timeout_s):
+        async with timeouts.timeout(timeout_s):
             await event.wait()
 
 

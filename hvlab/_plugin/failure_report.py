@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 from urllib.parse import quote
 
 from hvlab.errors import LabError
+from hvlab.io import timeouts
 from hvlab.io.calls import read_calls
 from hvlab.io.guest_resets import linux_rows
 from hvlab.lab import Lab
@@ -115,7 +116,7 @@ async def _time_line(lab: Lab) -> list[Entry]:
         entries.append(_unreadable("faults", error))
     steady_offset_s = 0.0  # without events, any offset puts the faults in order
     try:
-        async with asyncio.timeout(EVENTS_TIMEOUT_S):
+        async with timeouts.timeout(EVENTS_TIMEOUT_S):
             steady_offset_s = (await lab._api.get("/status")).get("steady_offset_s")
             for row in await lab._api.get("/log", limit=TIME_LINE_ROWS):
                 text = f"{row['id']} {row['text']}"

@@ -14,6 +14,7 @@ from urllib.parse import SplitResult, unquote, urlencode, urlsplit
 import h11
 
 from hvlab._client_errors import CliError, Inconclusive, NoApi, TlsFailed
+from hvlab.io import timeouts
 
 CONNECT_TIMEOUT_S, CLOSE_TIMEOUT_S = 15.0, 1.0
 
@@ -76,7 +77,7 @@ class Transport(abc.ABC):
     @contextlib.asynccontextmanager
     async def _response_timeout(self, base: str, is_write: bool) -> AsyncIterator[None]:
         """A write that fills a disk is answered when its job ends, however long that takes."""
-        async with asyncio.timeout(RESPONSE_TIMEOUT_S) as timeout:
+        async with timeouts.timeout(RESPONSE_TIMEOUT_S) as timeout:
             if not is_write:
                 yield
                 return
@@ -105,7 +106,7 @@ class Transport(abc.ABC):
         url = _parse_url(base)
         tls = self._tls_context if url.scheme == "https" else None
         try:
-            async with asyncio.timeout(CONNECT_TIMEOUT_S):
+            async with timeouts.timeout(CONNECT_TIMEOUT_S):
                 reader, writer = await asyncio.open_connection(
                     url.hostname, url.port or PORTS[url.scheme], ssl=tls
                 )
@@ -181,7 +182,7 @@ class Exchange:
 
     async def _next_event(self) -> object:
         while (event := self._http.next_event()) is h11.NEED_DATA:
-            async with asyncio.timeout(self._idle_timeout_s):
+            async with timeouts.timeout(self._idle_timeout_s):
                 data = await self._reader.read(CHUNK_BYTES)
             if not data and self._http.their_state is h11.SEND_RESPONSE:
                 raise ConnectionResetError("connection closed without a response")
@@ -197,7 +198,7 @@ async def _close(writer: asyncio.StreamWriter) -> None:
         return
     writer.close()
     try:
-        async with asyncio.timeout(CLOSE_TIMEOUT_S):
+        async with timeouts.timeout(CLOSE_TIMEOUT_S):
             await writer.wait_closed()
     except OSError:  # includes TimeoutError
         writer.transport.abort()

@@ -10,6 +10,7 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any, TypeVar
 
 from hvlab._client_errors import CliError, NoApi
+from hvlab.io import timeouts
 from hvlab.io.http import redact
 
 Result = TypeVar("Result")
@@ -120,7 +121,7 @@ class LeaderLocator:
 
         async def ask(url: str) -> bool:
             try:
-                async with asyncio.timeout(PROBE_TIMEOUT_S):
+                async with timeouts.timeout(PROBE_TIMEOUT_S):
                     answers[url] = await self._get_status(url)
             except (CliError, TimeoutError):
                 return False

@@ -10,6 +10,7 @@ from io import FileIO
 
 from hvlab._packaging.paths import child_environment
 from hvlab.errors import Inconclusive, Refused, is_expected
+from hvlab.io import timeouts
 from hvlab.io.command import ERRORS, HVLAB, in_thread
 from hvlab.io.processes import start_child
 from hvlab.remoting import ScriptResult, script_result
@@ -37,7 +38,7 @@ async def run_hvlab(
             stdin = theirs.enter_context(FileIO(os.devnull)).fileno()
             child = start_child([*HVLAB, *words], env, stdin=stdin, stdout=stdout, stderr=stderr)
         try:
-            async with asyncio.timeout(within_s), asyncio.TaskGroup() as readers:
+            async with timeouts.timeout(within_s), asyncio.TaskGroup() as readers:
                 bytes_max = None if transcript is None else TRANSCRIPT_BYTES_MAX
                 readers.create_task(_collect(our_stderr, err, bytes_max))
                 await _collect(our_stdout, out)

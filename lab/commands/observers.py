@@ -39,6 +39,7 @@ from lab.verify.checker.migrations import awaits_cleanup
 from lab.verify.checker.record import Guest, Line, Record, Status
 from lab.verify.checker.report import unchecked_parts
 from lab.verify.recording.live import LiveRecorder
+from protocol.io import timeouts
 
 Data = dict[str, Any]
 
@@ -121,7 +122,7 @@ async def _observe(lab: LabRecord, words: Sequence[str], lines: list[Line]) -> D
     await _until_next_line(recorder.record(), begun, finish, account)
     if has_enabled and "restore" in words:
         with contextlib.suppress(CliError, TimeoutError):  # the test may have left no leader
-            async with asyncio.timeout(REQUEST_TIMEOUT_S):
+            async with timeouts.timeout(REQUEST_TIMEOUT_S):
                 await api.patch("/cluster/properties", {MEMORY_CHECK: 0})
     verdict = safety_verdict(lines)
     if not recorder.has_leader:

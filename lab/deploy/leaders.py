@@ -9,6 +9,7 @@ from lab.common.errors import LabError
 from lab.common.polling import Poll
 from lab.process.home import CoordinatorRecord, LabRecord
 from lab.process.procfs import is_running
+from protocol.io import timeouts
 
 REQUEST_TIMEOUT_S = 1.0
 LEADER_TIMEOUT_S = 10.0
@@ -42,7 +43,7 @@ async def leader(record: LabRecord) -> CoordinatorRecord | None:
 
 async def _if_leader(coordinator: CoordinatorRecord) -> CoordinatorRecord | None:
     try:
-        async with asyncio.timeout(REQUEST_TIMEOUT_S):
+        async with timeouts.timeout(REQUEST_TIMEOUT_S):
             status = await Client(coordinator.ready["api"]).get("/status")
     except (CliError, TimeoutError):
         return None

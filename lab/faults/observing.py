@@ -1,6 +1,5 @@
 """Reads the effects that a running lab shows, whoever caused them."""
 
-import asyncio
 from collections.abc import Iterator
 from typing import Any
 
@@ -12,6 +11,7 @@ from lab.net.netns import records
 from lab.net.netns.cuts import Cut, VmCut
 from lab.process.home import LabRecord, ProgramRecord
 from lab.process.procfs import is_frozen, is_running, stat
+from protocol.io import timeouts
 
 LOCAL_KINDS = (Killed, Paused, Cut, VmCut, WitnessOffline)
 SAN_KINDS = (SanPathCut, SanDelay)
@@ -35,7 +35,7 @@ async def ask_san(lab: LabRecord, command: str) -> dict[str, Any] | None:
     if not lab.sans or _is_paused(lab.san):
         return None
     try:
-        async with asyncio.timeout(SAN_TIMEOUT_S):
+        async with timeouts.timeout(SAN_TIMEOUT_S):
             return await san_admin.send_command(lab, do=command)
     except (LabError, CliError, OSError):
         return None

@@ -9,6 +9,7 @@ from cli.errors import Inconclusive
 from lab.common.errors import LabError
 from lab.common.polling import Poll
 from lab.process.home import LabRecord
+from protocol.io import timeouts
 from protocol.io.unix_path import short_path
 from protocol.units import plural
 
@@ -26,7 +27,7 @@ async def send_command(record: LabRecord, **fields: Any) -> dict[str, Any]:
 
 async def send_command_to(path: Path, **fields: Any) -> dict[str, Any]:
     try:
-        async with asyncio.timeout(REPLY_TIMEOUT_S):
+        async with timeouts.timeout(REPLY_TIMEOUT_S):
             with short_path(path) as socket_path:
                 reader, writer = await asyncio.open_unix_connection(socket_path)
             try:

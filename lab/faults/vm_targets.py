@@ -1,6 +1,5 @@
 """Finds the VMs that a fault names in place of a host."""
 
-import asyncio
 from collections.abc import Collection, Sequence
 
 from cli.errors import CliError
@@ -10,6 +9,7 @@ from lab.process.home import LabRecord
 from lab.topology.constants import SAN
 from lab.topology.marked_yaml import did_you_mean
 from protocol.api.vms import Vm
+from protocol.io import timeouts
 from protocol.naming import resolve
 
 LOOKUP_TIMEOUT_S = 10.0
@@ -26,7 +26,7 @@ async def refuse_vm(
 ) -> None:
     """Raise `error` with the remedy, if the coordinator knows a VM of this name."""
     try:
-        async with asyncio.timeout(LOOKUP_TIMEOUT_S):
+        async with timeouts.timeout(LOOKUP_TIMEOUT_S):
             name = (await api_of(lab).vm(target))["name"]
     except (CliError, TimeoutError):
         return  # the caller refuses it as an unknown host
@@ -41,7 +41,7 @@ async def fetch_linux_vms(lab: LabRecord, names: Sequence[str]) -> dict[str, Vm]
     if not others:
         return {}
     try:
-        async with asyncio.timeout(LOOKUP_TIMEOUT_S):
+        async with timeouts.timeout(LOOKUP_TIMEOUT_S):
             vms = await api_of(lab).vms()
     except (CliError, TimeoutError) as error:
         raise UnknownNode(

@@ -19,6 +19,7 @@ from lab.common.polling import Poll, until
 from lab.hosts.manifest import STATE, Manifest, Program
 from lab.process.home import unused_name
 from protocol.errors import StoreError
+from protocol.io import timeouts
 
 ETCD_TIMEOUT_S = 15.0
 """Members that were started just before need a few seconds to elect their leader."""
@@ -124,7 +125,7 @@ async def _check_stopped(manifest: Manifest, rows: Iterable[Row]) -> None:
 
 async def _is_listening(address: str, port: int) -> bool:
     try:
-        async with asyncio.timeout(CONNECT_TIMEOUT_S):
+        async with timeouts.timeout(CONNECT_TIMEOUT_S):
             _, writer = await asyncio.open_connection(address, port)
     except OSError:
         return False

@@ -19,6 +19,7 @@ from lab.hosts import empty_member
 from lab.hosts.empty_member import Bootstrap, DataLost, Join, Wait
 from lab.hosts.manifest import CA, CERTIFICATE, ETCD_CLIENT_PORT, KEY, Program
 from protocol.errors import StoreError, StoreIndefinite
+from protocol.io import timeouts
 from protocol.io.local_addresses import (
     listening_socket,
 )
@@ -236,7 +237,7 @@ async def _confirm_majority(gateway: Gateway) -> None:
 async def _ask_peer(http: aiohttp.ClientSession, url: str) -> list[ListedMember] | None:
     """Return a member's list. Unlike its client port, its peer port answers without a majority."""
     try:
-        async with asyncio.timeout(PEER_TIMEOUT_S), http.get(f"{url}/members") as response:
+        async with timeouts.timeout(PEER_TIMEOUT_S), http.get(f"{url}/members") as response:
             members = [parse_member(entry) for entry in await response.json()]
     except (aiohttp.ClientError, OSError, ValueError, KeyError, TypeError, AttributeError):
         return None

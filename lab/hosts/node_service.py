@@ -21,6 +21,7 @@ from lab.common.errors import LabError
 from lab.common.polling import Poll, until
 from lab.hosts.manifest import CA, NODE_TOKEN, STATE, TOKEN, Manifest
 from protocol.error_codes import ErrorCode
+from protocol.io import timeouts
 from protocol.io.text_file import read_text_file
 from protocol.io.tls import client_context
 from protocol.tokens import parse_token
@@ -178,7 +179,7 @@ class NodeService:
         api = Client(",".join(self._manifest.api), http=_FolderHttp(self._folder))
         cause = "no coordinator answers"
         with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(LEADER_TIMEOUT_S):
+            async with timeouts.timeout(LEADER_TIMEOUT_S):
                 async for _ in Poll(math.inf, POLL_INTERVAL_S):
                     status = await api.get("/status/summary")
                     if status["leader"]:

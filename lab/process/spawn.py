@@ -16,6 +16,7 @@ from hvlab.io.fork_server import try_fork
 from lab.common.errors import LabError, StartFailed
 from lab.process import namespaces
 from lab.process.procfs import Process, descendants, is_running, send_signal, stat
+from protocol.io import timeouts
 
 READY_LINE_BYTES_MAX = 64 * 1024
 LOG_TAIL_BYTES = 16 * 1024
@@ -119,7 +120,7 @@ def _start(argv: Sequence[str], log: int, passed: Sequence[int], namespace: str)
 async def wait_until_ready(started: SpawnedProcess, within_s: float) -> dict[str, Any]:
     """Return the parsed ready line. Raise StartFailed on exit, timeout or a malformed line."""
     try:
-        async with asyncio.timeout(within_s):
+        async with timeouts.timeout(within_s):
             line = await first_line(started.pipe)
             if not line:
                 await _until_exited([started.process])
@@ -175,7 +176,7 @@ async def terminate(leaders: Iterable[Process], timeout_s: float) -> None:
     for process in (*leaders, *descendants(*leaders)):
         send_signal(process, signal.SIGCONT)  # a stopped process cannot handle SIGTERM
     with contextlib.suppress(TimeoutError):
-        async with asyncio.timeout(timeout_s):
+        async with timeouts.timeout(timeout_s):
             await _until_exited(leaders)
     await kill(leaders)
 
@@ -190,7 +191,7 @@ async def kill(leaders: Iterable[Process]) -> tuple[Process, ...]:
         alive |= {member for member in descendants(*leaders) if send_signal(member, signal.SIGKILL)}
         killed |= alive
         try:
-            async with asyncio.timeout(KILL_TIMEOUT_S):
+            async with timeouts.timeout(KILL_TIMEOUT_S):
                 await _until_exited(alive)
         except TimeoutError:
             pids = ", ".join(str(process.pid) for process in alive if is_running(process))

@@ -14,6 +14,7 @@ from protocol.auth.session import Session
 from protocol.codec import encode_frame, sender_revision
 from protocol.errors import FrameTruncated, PeerUnreachable, ProtocolError, Refused
 from protocol.framing import FrameReader
+from protocol.io import timeouts
 from protocol.io.local_addresses import (
     bind_even_if_absent,
 )
@@ -101,7 +102,7 @@ class Link:
         """
         try:
             with translate_link_errors(self.peer):
-                async with asyncio.timeout(timeout_s):
+                async with timeouts.timeout(timeout_s):
                     self._use(await auth.initiate(Service.CONTROL, self._channel(), self.peer))
         except BaseException as exc:
             self._abort()
@@ -119,7 +120,7 @@ class Link:
             return True
         first = None
         with contextlib.suppress(TimeoutError, ProtocolError):  # the next read raises it again
-            async with asyncio.timeout(FIRST_MESSAGE_WAIT_S):
+            async with timeouts.timeout(FIRST_MESSAGE_WAIT_S):
                 first = await self.peek()
         refusal = None if first is None else auth.check_first(first, self.remote[0])
         if refusal is not None:
@@ -161,7 +162,7 @@ class Link:
         frame = encode_frame(message, revision=self.peer_revision)
         try:
             with translate_link_errors(self.peer):
-                async with asyncio.timeout(self.send_timeout_s), self._send_lock:
+                async with timeouts.timeout(self.send_timeout_s), self._send_lock:
                     if self._writer.is_closing():
                         raise ConnectionResetError("the connection is closed")
                     self._write(frame)
@@ -205,7 +206,7 @@ class Link:
         self._closing = True
         self._writer.close()
         try:
-            async with asyncio.timeout(self.send_timeout_s):
+            async with timeouts.timeout(self.send_timeout_s):
                 await self._writer.wait_closed()
         except OSError:  # includes TimeoutError
             self._abort()
@@ -266,7 +267,7 @@ async def open_link(
     name = peer or f"{host}:{port}"
     _check_port(port, minimum=1)
     with translate_link_errors(name):
-        async with asyncio.timeout(timeout_s):
+        async with timeouts.timeout(timeout_s):
             addresses = await loop.getaddrinfo(host, port, type=socket.SOCK_STREAM)
             family, _, _, _, address = addresses[0]
             sock = _tcp_socket(family)

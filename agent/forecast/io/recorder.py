@@ -23,6 +23,7 @@ from agent.memory.page_runs import Runs, intersect, minus, no_runs, union
 from agent.vm.io.instance import SamplerHandle, VmInstance
 from agent.vm.io.registry import VmManager
 from protocol.errors import ClusterError
+from protocol.io import timeouts
 from protocol.messages import ReadRecording, RecordWrites, WritesRecorded
 from protocol.migration_options import Compress, MigrationOptions
 from protocol.names import Incarnation
@@ -173,7 +174,7 @@ class Recorder:
 
 async def _is_set_by(event: asyncio.Event, deadline_s: float) -> bool:
     with suppress(TimeoutError):
-        async with asyncio.timeout(max(0.0, deadline_s - boottime())):
+        async with timeouts.timeout(max(0.0, deadline_s - boottime())):
             await event.wait()
     return event.is_set()
 

@@ -27,6 +27,7 @@ from agent.migration.stream.compression import Compressor
 from agent.vm.io.instance import SamplerHandle, VmInstance
 from agent.vm.io.registry import VmManager
 from protocol.errors import ClusterError
+from protocol.io import timeouts
 from protocol.migration_options import Compress, MigrationOptions
 from protocol.names import PAGE_BYTES
 
@@ -162,7 +163,7 @@ async def _run_pass(
             continue  # no window is shorter than a scan
         moment_s = planned_s
         with suppress(TimeoutError):
-            async with asyncio.timeout(max(0.0, began_s + planned_s - boottime())):
+            async with timeouts.timeout(max(0.0, began_s + planned_s - boottime())):
                 await stop.wait()
             moment_s = boottime() - began_s
             if not is_final_scan_useful(moment_s, last_scan_s):

@@ -21,6 +21,7 @@ from protocol.auth.handshake import Rejected
 from protocol.auth.io.authenticator import NO_SECRET, Authenticator
 from protocol.errors import ProtocolError, Refused
 from protocol.io import clock as machine_clock
+from protocol.io import timeouts
 from protocol.io.local_addresses import (
     bind_even_if_absent,
 )
@@ -133,7 +134,7 @@ class HeartbeatSockets:
         start_s = time.perf_counter()  # the loop's clock has only 1 ms resolution
         try:
             self.send(network, address, port, Echo(number))
-            async with asyncio.timeout(timeout_s):
+            async with timeouts.timeout(timeout_s):
                 await answer
             return time.perf_counter() - start_s
         except TimeoutError:

@@ -18,6 +18,7 @@ from agent.migration.io.kept_pages import KEPT_PAGES
 from agent.migration.reconnect_events import Reconnect
 from protocol.auth.io.authenticator import NO_SECRET, Authenticator
 from protocol.errors import ClusterError, PeerUnreachable
+from protocol.io import timeouts
 from protocol.messages import StreamHello
 from protocol.names import NetworkName
 
@@ -194,7 +195,7 @@ class _StreamDialer:
             await self._has_control.wait()
             timeout.reschedule(asyncio.get_running_loop().time() + CONNECT_TIMEOUT_S)
 
-        async with asyncio.timeout(CONNECT_TIMEOUT_S) as timeout:
+        async with timeouts.timeout(CONNECT_TIMEOUT_S) as timeout:
             self._socks[stream] = await self._connect(
                 network, stream, wait_for_control if stream else None
             )

@@ -1,6 +1,5 @@
 """Send and receive the page hashes of a cached image, so that the source can skip those pages."""
 
-import asyncio
 import socket
 from collections.abc import Callable
 
@@ -8,6 +7,7 @@ from agent.memory.image_cache import Hashes, empty_table, parse_hash_table, tabl
 from agent.memory.page_runs import Runs
 from agent.migration.stream.io.tls_asyncio import receive_into, send_all
 from protocol.errors import PeerUnreachable
+from protocol.io import timeouts
 
 KEPT_PAGES = "kept-pages"
 """Capability name. The source requests it, and a target with an image confirms it on stream 1."""
@@ -24,7 +24,7 @@ async def send_hashes(
     """Target: send the hashes of `runs` once, before the first batch."""
     data = memoryview(table[runs.numbers()].tobytes())
     for first in range(0, len(data), PART_BYTES):
-        async with asyncio.timeout(TABLE_TIMEOUT_S):
+        async with timeouts.timeout(TABLE_TIMEOUT_S):
             await send_all(sock, data[first : first + PART_BYTES])
         on_progress()
 
@@ -35,7 +35,7 @@ async def receive_hashes(sock: socket.socket, vm_pages: int, runs: Runs) -> Hash
     view, got = memoryview(data), 0
     try:
         while got < len(data):
-            async with asyncio.timeout(TABLE_TIMEOUT_S):
+            async with timeouts.timeout(TABLE_TIMEOUT_S):
                 count = await receive_into(sock, view[got:])
             if not count:
                 raise PeerUnreachable(

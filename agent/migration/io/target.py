@@ -59,6 +59,7 @@ from protocol.auth.io.authenticator import NO_SECRET, Authenticator, NotAuthenti
 from protocol.auth.session import Session
 from protocol.codec import LENGTH
 from protocol.errors import ClusterError, PeerUnreachable, Refused
+from protocol.io import timeouts
 from protocol.messages import (
     Abandoned,
     AuthHello,
@@ -161,7 +162,7 @@ class Target:
         is_attached, peer = False, f"{host}:{port}"
         self._pending_handshakes += 1
         try:
-            async with asyncio.timeout(HANDSHAKE_TIMEOUT_S):
+            async with timeouts.timeout(HANDSHAKE_TIMEOUT_S):
                 prefix = await read_exactly(sock, LENGTH.size)
                 if prefix.startswith(TLS_PREFIX):
                     sock, prefix = await self._start_tls(sock, prefix), b""

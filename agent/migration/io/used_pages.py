@@ -6,7 +6,6 @@ thereby become zero, and allocates the listed ones. It answers with `StreamAccep
 sparse digest. Released agents lack the capability, so they send and get every page.
 """
 
-import asyncio
 import socket
 import struct
 from collections.abc import Callable
@@ -17,6 +16,7 @@ from agent.memory.page_runs import RUN_BYTES, Runs, decode_runs, encode_runs, mi
 from agent.migration.io import handshake
 from agent.migration.stream.io.tls_asyncio import read_exactly, send_all
 from protocol.errors import BadBatch, PeerUnreachable
+from protocol.io import timeouts
 from protocol.messages import Abandoned, StreamAccepted
 
 TIMEOUT_S = 60.0
@@ -28,7 +28,7 @@ _COUNT = struct.Struct("<I")
 async def announce(sock: socket.socket, in_use: Runs) -> None:
     """Source: send the record and wait for the target to have room. Raises `ClusterError`."""
     try:
-        async with asyncio.timeout(TIMEOUT_S):
+        async with timeouts.timeout(TIMEOUT_S):
             await send_all(sock, _COUNT.pack(len(in_use)) + encode_runs(in_use))
             answer = await handshake.receive_expected(
                 sock,
@@ -43,7 +43,7 @@ async def announce(sock: socket.socket, in_use: Runs) -> None:
 
 async def receive(sock: socket.socket, vm_pages: int) -> Runs:
     """Target: read the record. Raises `ClusterError` or `OSError`."""
-    async with asyncio.timeout(TIMEOUT_S):
+    async with timeouts.timeout(TIMEOUT_S):
         (count,) = _COUNT.unpack(await read_exactly(sock, _COUNT.size))
         if count <= vm_pages:
             in_use = decode_runs(await read_exactly(sock, count * RUN_BYTES), vm_pages)

@@ -10,6 +10,8 @@ from collections.abc import AsyncIterator, Collection, Iterator
 from contextvars import ContextVar
 from typing import Any
 
+from protocol.io import timeouts
+
 CHECKS_PER_TIMEOUT = 10
 
 _watches: ContextVar[tuple["ProgressWatch", ...]] = ContextVar("watches", default=())
@@ -74,7 +76,7 @@ async def stall_timeout(timeout_s: float) -> AsyncIterator[None]:
         await watch.wait([loop.create_future()], timeout_s)
         timeout.reschedule(loop.time())
 
-    async with asyncio.timeout(None) as timeout:
+    async with timeouts.timeout(None) as timeout:
         expiry = loop.create_task(expire(timeout))
         try:
             with watch.watching():

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from agent.membership.io.heartbeat_socket import HeartbeatSockets
+from protocol.io import timeouts
 from protocol.messages.validations import NO_RESPONSE, PathProbe, Peer
 from protocol.names import NetworkName
 
@@ -105,7 +106,7 @@ class ConnectivityProbe:
             sock.setblocking(False)
             try:
                 sock.bind((local_address, 0))
-                async with asyncio.timeout(self.timeout_s):
+                async with timeouts.timeout(self.timeout_s):
                     await asyncio.get_running_loop().sock_connect(sock, (address, port))
             except TimeoutError:
                 return f"{NO_RESPONSE} within {self.timeout_s:g} s"

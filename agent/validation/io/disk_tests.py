@@ -25,6 +25,7 @@ from agent.storage.iscsi.login import Identity, random_isid
 from agent.storage.iscsi.session_states import SessionTimeouts
 from agent.validation import disk_tests
 from protocol.disks import DiskContent, DiskId, validation_key
+from protocol.io import timeouts
 from protocol.messages.validations import (
     DiskInventory,
     DiskTest,
@@ -110,7 +111,7 @@ class DiskTester:
         content = DiskContent.UNKNOWN
         if lun is not None:
             try:
-                async with asyncio.timeout(OPERATION_TIMEOUT_S):
+                async with timeouts.timeout(OPERATION_TIMEOUT_S):
                     serial = await lun.session.run(disk_tests.read_serial())
                     known = await lun.session.run(disk_tests.read_keys())
                     content = await lun.session.run(
@@ -165,7 +166,7 @@ class DiskTester:
         )
         started_s = boottime()
         try:
-            async with asyncio.timeout(OPERATION_TIMEOUT_S):
+            async with timeouts.timeout(OPERATION_TIMEOUT_S):
                 result = await lun.session.run(exchange, record_timing)
         except (DiskError, TimeoutError) as error:
             if isinstance(error, TimeoutError) and self._connection is not None:
@@ -188,7 +189,7 @@ class DiskTester:
         reason = "No portal is configured."
         for portal in self._portals:
             try:
-                async with asyncio.timeout(OPERATION_TIMEOUT_S):
+                async with timeouts.timeout(OPERATION_TIMEOUT_S):
                     connection = await connect(portal, self._identity(), SESSION_TIMEOUTS)
                     self._connection = connection
                     self._disks = {
@@ -221,7 +222,7 @@ class DiskTester:
                 return
             self._connection = None
             with contextlib.suppress(DiskError, TimeoutError):
-                async with asyncio.timeout(SESSION_TIMEOUTS.ping_timeout_s):
+                async with timeouts.timeout(SESSION_TIMEOUTS.ping_timeout_s):
                     for disk in sorted(self._registered & self._disks.keys()):
                         await self._disks[disk].session.run(
                             disk_tests.build_exchange(DiskTestOp.LEAVE, 0, 0, 0, 0)

@@ -42,6 +42,7 @@ from agent.vm.qemu.io.integration import sample_services
 from agent.vm.save_events import StateNotWritten, StateWritten
 from agent.vm.spec_events import ApplySpec, SpecApplied
 from protocol.errors import ClusterError
+from protocol.io import timeouts
 from protocol.io.machine_memory import machine_memory
 from protocol.messages.disk_io import DiskIo
 from protocol.names import Epoch, Hold, VmDisk, VmName, VmSpec
@@ -554,7 +555,7 @@ class VmManager:
         waited_s = 0
         while True:
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(1):
+                async with timeouts.timeout(1):
                     return await worker.wait_resumed()
             is_blocked = vm.has_missing_pages or worker.pending_requests
             waited_s = 0 if is_blocked or self._lease.end_s < boottime() else waited_s + 1

@@ -28,6 +28,7 @@ from agent.vm.io.fork_server import ForkServer
 from agent.vm.io.worker import EXIT_DONE, EXIT_PROGRAM_FAILED, WorkerConfig
 from protocol.errors import NotReady
 from protocol.failure_causes import PROGRAM_EXITED
+from protocol.io import timeouts
 from protocol.io.realtime import BoostPriority, boost
 from protocol.names import Epoch, Hold, VmSpec
 
@@ -254,7 +255,7 @@ class VmWorker:
         while self._exit_reason is None and self.pending_requests:
             before = self._requests_in_flight()
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(DRAIN_POLL_S):
+                async with timeouts.timeout(DRAIN_POLL_S):
                     return await self._wait_until(is_quiesced)
             self.raise_if_exited()
             if before - self._requests_in_flight() and (remaining := self.pending_requests):

@@ -26,6 +26,7 @@ from agent.witness.lun_register import WitnessRegister
 from agent.witness.record import WitnessRecord
 from protocol.disks import WITNESS_BYTES_MIN, DiskId
 from protocol.errors import NotReady, PeerUnreachable
+from protocol.io import timeouts
 from protocol.names import Incarnation
 
 SESSION_TIMEOUTS = SessionTimeouts(
@@ -113,7 +114,7 @@ class WitnessLun:
         wait for them to end.
         """
         try:
-            async with asyncio.timeout(timeout_s):
+            async with timeouts.timeout(timeout_s):
                 return await work
         except TimeoutError:
             self._abort_session("the disk witness timed out")
@@ -211,7 +212,7 @@ class WitnessLun:
         session, self._session = self._session, None
         if session is not None:
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(LOGOUT_TIMEOUT_S):
+                async with timeouts.timeout(LOGOUT_TIMEOUT_S):
                     await session.connection.logout()
             session.connection.abort("this incarnation of the node has ended")
 

@@ -1,6 +1,5 @@
 """Carries out `hvlab shell`: reads the script, chooses the node and runs pwsh."""
 
-import asyncio
 import contextlib
 import os
 import sys
@@ -19,6 +18,7 @@ from cli.pwsh.io.launch import Launch, prepare
 from cli.pwsh.io.shell import Request, run_prompt, run_request
 from cli.pwsh.options import ShellOptions, default_node, named_node
 from cli.session import Data
+from protocol.io import timeouts
 from protocol.io.text_file import read_text_file
 from protocol.windows.personalities import Personality
 
@@ -128,7 +128,7 @@ async def _nodes(api: Client) -> _Nodes:
 async def _nodes_if_known(url: str) -> _Nodes:
     """A script that asks the cluster nothing runs even if the API does not answer."""
     try:
-        async with asyncio.timeout(DEFAULT_NODE_TIMEOUT_S):
+        async with timeouts.timeout(DEFAULT_NODE_TIMEOUT_S):
             return await _nodes(Client(url, timeout_s=0))
     except (CliError, TimeoutError):
         return _Nodes(clusters=[], installations=[])

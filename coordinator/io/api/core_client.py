@@ -34,6 +34,7 @@ from coordinator.vms.group_operations import MoveGroup, StartGroup
 from coordinator.vms.lifecycle import DeleteVm, StartVm
 from coordinator.vms.reconfigure import MoveStoppedVm
 from protocol.error_codes import ErrorCode
+from protocol.io import timeouts
 from protocol.names import ResourceState, VmName
 from protocol.suggestions import unknown_name_message
 from protocol.vm_settings.drives import iso_path_problem
@@ -137,7 +138,7 @@ class CoreClient:
 
     async def _ask_in_time(self, request: Request) -> Response:
         """Raises TimeoutError, but not while a node fills a disk: the node ends a stalled copy."""
-        async with asyncio.timeout(self._timeout_s) as timeout:
+        async with timeouts.timeout(self._timeout_s) as timeout:
             if not _may_fill_disk(request):
                 return await self._backend.ask(request)
             extending = asyncio.create_task(self._extend_while_filling(timeout))

@@ -12,6 +12,7 @@ from collections.abc import Callable
 
 from coordinator.io.api.route import error
 from protocol.error_codes import ErrorCode
+from protocol.io import timeouts
 from protocol.io.tls import CA_VARIABLE, is_certificate_alert, reason_of
 
 HANDSHAKE_TIMEOUT_S = 15.0
@@ -88,7 +89,7 @@ class TlsListener:
 
     async def _serve(self, connection: socket.socket, peer: str) -> None:
         with contextlib.suppress(OSError):  # includes TimeoutError
-            async with asyncio.timeout(HANDSHAKE_TIMEOUT_S):
+            async with timeouts.timeout(HANDSHAKE_TIMEOUT_S):
                 first = await self._first_byte(connection)
                 if first == HANDSHAKE_RECORD:
                     await self._handshake(connection, peer)

@@ -12,6 +12,7 @@ from coordinator.store.interface import StoreFull, pack, unpack
 from coordinator.store.io.etcd import EtcdStore
 from coordinator.store.io.etcd_gateway import AccessDenied, from_base64, to_base64
 from protocol.errors import StoreError, StoreIndefinite
+from protocol.io import timeouts
 
 LEASE_S = 3
 """The election lease. etcd requires whole seconds, and no less than its own election timeout."""
@@ -63,7 +64,7 @@ class Election:
                     self._wake.clear()
                     left_s = self._candidacy.wake_at() - self._clock()
                     try:
-                        async with asyncio.timeout(min(max(left_s, 0.01), 1.0)):
+                        async with timeouts.timeout(min(max(left_s, 0.01), 1.0)):
                             await self._wake.wait()
                     except TimeoutError:
                         continue

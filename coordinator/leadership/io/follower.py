@@ -17,6 +17,7 @@ from coordinator.store.interface import Row
 from coordinator.store.io.etcd import EtcdStore
 from coordinator.store.io.etcd_gateway import AccessDenied
 from protocol.errors import PeerUnreachable, ProtocolError, StoreError, StoreIndefinite
+from protocol.io import timeouts
 from protocol.io.clock import WallClockWatch
 from protocol.io.link import Link
 from protocol.messages import HelloRejected
@@ -97,7 +98,7 @@ class Follower:
     async def serve(self, link: Link) -> None:
         """Wait for the agent's Hello, then reject it so that it tries another coordinator."""
         try:
-            async with asyncio.timeout(HELLO_TIMEOUT_S):
+            async with timeouts.timeout(HELLO_TIMEOUT_S):
                 await link.receive()
             await link.send(HelloRejected(self._core.rejection_reason()))
         except (PeerUnreachable, ProtocolError, TimeoutError) as exc:

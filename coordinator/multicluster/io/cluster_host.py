@@ -30,6 +30,7 @@ from coordinator.store.rows import CLUSTER, VIEW
 from coordinator.store.validation_row import ValidationRow
 from protocol.error_codes import ErrorCode
 from protocol.errors import PeerUnreachable, ProtocolError, StoreError, StoreIndefinite
+from protocol.io import timeouts
 from protocol.io.link import Link
 from protocol.messages import Hello
 from protocol.names import NodeName, Timing
@@ -222,7 +223,7 @@ class ClusterHost(SlotHost):
     async def _until(self, condition: Callable[[], bool]) -> None:
         """Poll until the condition is true, the host stops, or `READY_TIMEOUT_S` passes."""
         with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(READY_TIMEOUT_S):
+            async with timeouts.timeout(READY_TIMEOUT_S):
                 # There is no event to wait on for these conditions.
                 while not (condition() or self._stopped.is_set()):  # noqa: ASYNC110
                     await asyncio.sleep(POLL_INTERVAL_S)

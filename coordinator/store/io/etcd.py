@@ -34,6 +34,7 @@ from coordinator.store.io.etcd_gateway import (
     to_base64,
 )
 from protocol.errors import Refused, StoreError, StoreIndefinite
+from protocol.io import timeouts
 from protocol.revisions import PROTOCOL_REVISION
 
 WATCH_IDLE_TIMEOUT_S = 5.0
@@ -219,7 +220,7 @@ class EtcdStore:
                             return
                     next_revision = max(next_revision, batch[-1].revision + 1)
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(WATCH_RETRY_S):
+                async with timeouts.timeout(WATCH_RETRY_S):
                     await self._closed.wait()
 
     async def _watch_batches(self, prefix: str, revision: int) -> AsyncGenerator[list[Row], None]:

@@ -33,6 +33,7 @@ from lab.process.home import Home
 from lab.report.page import Table
 from lab.verify.checker.evidence import Evidence
 from protocol.event_ids import EventId
+from protocol.io import timeouts
 from protocol.io.clock import boottime
 from protocol.units import exact_size, plural
 
@@ -191,7 +192,7 @@ async def _migrate_repeatedly(cluster: Cluster, vms: Sequence[str], load: Load) 
     moved: list[int] = []
     until_s = time.monotonic() + load.seconds
     with contextlib.suppress(TimeoutError):
-        async with asyncio.timeout(load.seconds + 30.0):
+        async with timeouts.timeout(load.seconds + 30.0):
             for vm in itertools.cycle(vms):
                 if time.monotonic() >= until_s:
                     break

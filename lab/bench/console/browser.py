@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 from hvlab._packaging.paths import child_environment
 from lab.common.errors import LabError
 from lab.process.home import Home, LabRecord
+from protocol.io import timeouts
 
 if TYPE_CHECKING:
     from playwright.async_api import Browser, Page
@@ -88,7 +89,7 @@ async def console_tab(browser: "Browser", lab: LabRecord) -> AsyncIterator[Tab]:
     )
     try:
         assert process.stdout is not None
-        async with asyncio.timeout(TIMEOUT_S):
+        async with timeouts.timeout(TIMEOUT_S):
             url = (await process.stdout.readline()).decode().strip()
         if not url:
             raise LabError("the console did not start: see its message above")

@@ -27,6 +27,7 @@ from lab.net.vmswitch import dhcp
 from lab.net.vmswitch.io.gateway import GUEST_SUBNET, Gateway
 from linux_image.io.cache import LinuxImage
 from protocol.guest_ports import BUILT_IN_FORWARDS, SERVICES
+from protocol.io import timeouts
 from protocol.io.kernel import die_with_parent
 from protocol.names import PAGE_BYTES, Fill, LinuxGuest, VmSpec
 from protocol.vm_switch import guest_address, mac_address
@@ -175,7 +176,7 @@ class QemuGuest:
         from qemu.qmp import QMPError
 
         try:
-            async with asyncio.timeout(MIGRATION_TIMEOUT_S):
+            async with timeouts.timeout(MIGRATION_TIMEOUT_S):
                 return await self._migrate(config)
         except (QMPError, TimeoutError) as error:
             raise GuestLost(f"QEMU's migration failed: {str(error) or 'timed out'}") from None

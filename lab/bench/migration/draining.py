@@ -21,6 +21,7 @@ from lab.deploy.cluster import Cluster, make_topology, running_cluster
 from lab.process.home import Home
 from lab.report.page import Table
 from protocol.api.attempts import Attempt
+from protocol.io import timeouts
 from protocol.io.clock import boottime
 from protocol.units import exact_size
 
@@ -122,7 +123,7 @@ async def _drain(cluster: Cluster, at_once: int) -> DrainResult:
 
 async def _estimate(cluster: Cluster) -> dict[str, Any]:
     try:
-        async with asyncio.timeout(ESTIMATE_TIMEOUT_S):
+        async with timeouts.timeout(ESTIMATE_TIMEOUT_S):
             predicted: dict[str, Any] = await cluster.api.post(f"/nodes/{DRAINED}/estimate", {})
             return predicted
     except TimeoutError:

@@ -41,6 +41,7 @@ from lab.process.interrupts import shielding_children
 from protocol.auth.io.authenticator import NO_SECRET, Authenticator
 from protocol.auth.io.secret_file import read_secret
 from protocol.disks import DiskId, RegistrationKey, VolumeMode, key_prefix
+from protocol.io import timeouts
 from protocol.names import ClusterId, Epoch, Incarnation, VmName, VolumeName
 
 CLUSTER, EPOCH, VOLUME = ClusterId("bench"), Epoch(1), VolumeName("Volume1")
@@ -66,7 +67,7 @@ async def _disk(port: int, me: Incarnation, formats: bool = False) -> AsyncItera
                 lun, format_volume(head, capacity_blocks(lun), bytes(16), VOLUME, 1)
             )
         lun.use(RegistrationKey(key_prefix(CLUSTER, me) + b"\1"))
-        async with asyncio.timeout(SETTLE_TIMEOUT_S):
+        async with timeouts.timeout(SETTLE_TIMEOUT_S):
             while not lun.is_usable:
                 lun.admit(lun.registrations)
                 await asyncio.sleep(0.01)
@@ -112,7 +113,7 @@ class Client:
             )
         )
         wanted = Phase.DIRECT if mode is VolumeMode.DIRECT else Phase.REDIRECTED
-        async with asyncio.timeout(SETTLE_TIMEOUT_S):
+        async with timeouts.timeout(SETTLE_TIMEOUT_S):
             while self.use.client.phase is not wanted:  # noqa: ASYNC110
                 await asyncio.sleep(0.01)
 

@@ -23,6 +23,7 @@ from lab.net.clients.ssh import BOOT_TIMEOUT_S
 from protocol.api.attempts import Attempt
 from protocol.api.vms import Vm
 from protocol.guest_ports import client_port
+from protocol.io import timeouts
 
 PollCallback = Callable[[Sequence[Attempt]], Awaitable[None]]
 
@@ -46,9 +47,9 @@ class Watchdog:
     @contextlib.asynccontextmanager
     async def watching(self) -> AsyncIterator[None]:
         """Raise LabError once `note_progress` has not been called for `STALL_TIMEOUT_S`."""
-        timeout = self._timeout = asyncio.timeout(STALL_TIMEOUT_S)
         try:
-            async with timeout:
+            async with timeouts.timeout(STALL_TIMEOUT_S) as timeout:
+                self._timeout = timeout
                 yield
         except TimeoutError:
             stalled = f"the step made no progress for {STALL_TIMEOUT_S:g} s"

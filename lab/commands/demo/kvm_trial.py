@@ -13,6 +13,7 @@ from lab.deploy.doctor import Check, check_kvm
 from lab.net.clients.ssh import wait_for_ssh
 from lab.process.home import Home
 from lab.process.interrupts import cancel_on_signals
+from protocol.io import timeouts
 
 VM = "trial"
 TARGETS = ("node2", "node1")
@@ -74,7 +75,7 @@ async def _run_in_guest(cluster: Cluster, command: str) -> str:
         stderr=asyncio.subprocess.STDOUT,
     )
     try:
-        async with asyncio.timeout(TIMEOUT_S):
+        async with timeouts.timeout(TIMEOUT_S):
             output = (await ssh.communicate())[0].decode(errors="replace").strip()
     except TimeoutError:
         raise LabError(f"the guest did not answer within {TIMEOUT_S:g} s") from None

@@ -18,6 +18,7 @@ from lab.process.home import LabRecord
 from lab.process.namespaces import run_in_namespace
 from protocol.api.vms import Vm
 from protocol.guest_ports import SERVICES, by_guest_port
+from protocol.io import timeouts
 
 BOOT_TIMEOUT_S = 120.0
 PROBE_INTERVAL_S = 0.25
@@ -155,7 +156,7 @@ async def _has_banner(target: SshTarget, within_s: float) -> bool:
     loop = asyncio.get_running_loop()
     with contextlib.suppress(OSError), run_in_namespace(target.namespace, socket.socket) as sock:
         sock.setblocking(False)
-        async with asyncio.timeout(within_s):
+        async with timeouts.timeout(within_s):
             await loop.sock_connect(sock, (target.address, target.port))
             if (await loop.sock_recv(sock, 255)).startswith(b"SSH-"):
                 return True

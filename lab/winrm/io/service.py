@@ -13,6 +13,7 @@ from lab.winrm.faults import FaultKind, WsmanFault, timed_out
 from lab.winrm.io.node import Node
 from lab.winrm.io.shells import Host, PsrpShell, Shell, WinrsShell
 from lab.winrm.requests import Envelope, Operation
+from protocol.io import timeouts
 
 SHELLS_MAX = 30
 """Windows' default MaxShellsPerUser."""
@@ -39,7 +40,7 @@ class Service:
     async def execute(self, envelope: Envelope, operation: Operation, *, is_delegated: bool) -> str:
         """Return the body of the response. Raises WsmanFault."""
         try:
-            async with asyncio.timeout(envelope.timeout_s):
+            async with timeouts.timeout(envelope.timeout_s):
                 return await self._execute(envelope, operation, is_delegated=is_delegated)
         except TimeoutError:
             raise timed_out() from None
@@ -49,7 +50,7 @@ class Service:
         for shell_id in list(self._shells):
             self._close(shell_id, "the node is shutting down")
         with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(CLOSE_TIMEOUT_S):
+            async with timeouts.timeout(CLOSE_TIMEOUT_S):
                 await asyncio.gather(*(shell.wait_closed() for shell in shells))
 
     async def _execute(

@@ -13,6 +13,7 @@ from protocol.auth.secret import SECRET_FILE_VARIABLE, ClusterSecret
 from protocol.auth.session import Session
 from protocol.codec import LENGTH, decode, encode_frame
 from protocol.errors import FrameTooBig, FrameTruncated, PeerUnreachable, ProtocolError
+from protocol.io import timeouts
 from protocol.io.clock import boottime
 from protocol.messages import AuthHello, AuthRefused, Hello, Message
 
@@ -169,7 +170,7 @@ class Authenticator:
             del pending[oldest]
             if not oldest.expired():
                 oldest.reschedule(0.0)
-        async with asyncio.timeout(HANDSHAKE_TIMEOUT_S) as timeout:
+        async with timeouts.timeout(HANDSHAKE_TIMEOUT_S) as timeout:
             pending[timeout] = None
             try:
                 yield

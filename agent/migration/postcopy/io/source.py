@@ -24,6 +24,7 @@ from agent.migration.postcopy.io.socket_options import configure_socket
 from agent.vm.io.instance import VmInstance
 from protocol.auth.io.authenticator import NO_SECRET, Authenticator
 from protocol.errors import ClusterError, PeerUnreachable
+from protocol.io import timeouts
 from protocol.io.threads import WorkThread
 from protocol.messages import PostcopyHello
 from protocol.names import NetworkName, Verify
@@ -67,7 +68,7 @@ class PostcopySource:
     async def wait_connected(self) -> None:
         """Wait for the first connection. Raises `PeerUnreachable` on timeout."""
         try:
-            async with asyncio.timeout(CONNECT_TIMEOUT_S):
+            async with timeouts.timeout(CONNECT_TIMEOUT_S):
                 await self._first_connected.wait()
         except TimeoutError:
             message = f"cannot open the post-copy connection ({self._last_error})."
@@ -187,7 +188,7 @@ class PostcopySource:
             if network not in remote or network not in self._addresses:
                 continue
             try:
-                async with asyncio.timeout(CONNECT_TIMEOUT_S):
+                async with timeouts.timeout(CONNECT_TIMEOUT_S):
                     sock = await self._connect_on(network, remote[network])
                     # The next call means that this network has failed, so it is tried last.
                     self._networks = reconnect_order(self._networks, network)

@@ -18,6 +18,7 @@ from protocol.auth.handshake import Service
 from protocol.auth.io.authenticator import NO_SECRET, Authenticator, NotAuthenticated
 from protocol.disks import DiskId
 from protocol.errors import BadFrame, PeerUnreachable, ProtocolError
+from protocol.io import timeouts
 from protocol.messages import VolumeAnswer, VolumeMessage, VolumeRequest
 from protocol.names import ClusterId, Incarnation
 
@@ -112,7 +113,7 @@ class RemoteLink:
         address = self._placement.addresses[self._choice.network]
         _, host, port = address
         try:
-            async with asyncio.timeout(ATTACH_TIMEOUT_S) as timeout:
+            async with timeouts.timeout(ATTACH_TIMEOUT_S) as timeout:
                 connection = await self._attach(address, self._hello, timeout)
         except (OSError, PeerUnreachable, ProtocolError) as error:  # OSError: also timeouts
             self._reason = f"{host}:{port}: {str(error) or 'timed out'}"
@@ -237,7 +238,7 @@ class RemoteLink:
 
     async def _probe(self, address: Address) -> bool:
         try:
-            async with asyncio.timeout(ATTACH_TIMEOUT_S) as timeout:
+            async with timeouts.timeout(ATTACH_TIMEOUT_S) as timeout:
                 await self._attach(address, replace(self._hello, disk=NO_DISK), timeout)
         except (OSError, PeerUnreachable, ProtocolError) as error:
             return isinstance(error, _AttachRefused)
@@ -256,7 +257,7 @@ class RemoteLink:
         if not self._up.is_set():
             if not self._choice.has_owner:
                 raise PeerUnreachable(self._reason)
-            async with asyncio.timeout(len(self._placement.addresses) * ATTACH_TIMEOUT_S + 1):
+            async with timeouts.timeout(len(self._placement.addresses) * ATTACH_TIMEOUT_S + 1):
                 await self._up.wait()
         connection = self._connection
         if connection is None:

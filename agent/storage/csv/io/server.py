@@ -14,6 +14,7 @@ from protocol.auth.handshake import Service
 from protocol.auth.io.authenticator import NO_SECRET, Authenticator, NotAuthenticated
 from protocol.disks import DiskId
 from protocol.errors import PeerUnreachable, Refused
+from protocol.io import timeouts
 from protocol.io.local_addresses import (
     listening_socket,
 )
@@ -208,7 +209,7 @@ class VolumeServer:
     async def _authenticate(self, connection: Connection) -> None:
         frames = connection.frames
         try:
-            async with asyncio.timeout(ATTACH_TIMEOUT_S):
+            async with timeouts.timeout(ATTACH_TIMEOUT_S):
                 session = await self.auth.accept(Service.VOLUME, await frames.channel())
         except (NotAuthenticated, OSError):  # OSError: also timeouts
             frames.close()

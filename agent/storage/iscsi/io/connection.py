@@ -19,6 +19,7 @@ from agent.storage.iscsi.initiator import Session
 from agent.storage.iscsi.login import Identity
 from agent.storage.iscsi.session_states import Phase, SessionTimeouts
 from agent.storage.iscsi.tasks import Task
+from protocol.io.timeouts import timeout
 from protocol.iscsi.errors import IscsiError
 from protocol.iscsi.parser import PduParser
 from protocol.iscsi.pdus import frame
@@ -267,7 +268,7 @@ async def connect(
     loop = asyncio.get_running_loop()
     local = (portal.local_host, 0) if portal.local_host else None
     try:
-        async with asyncio.timeout(connect_timeout_s):
+        async with timeout(connect_timeout_s):
             _, connection = await loop.create_connection(
                 lambda: Connection(identity, timeouts, on_end),
                 portal.host,

@@ -30,6 +30,7 @@ from lab.net.relay.io.switch import Switch
 from lab.net.relay.network import SEGMENT_HEADERS_BYTES
 from lab.net.relay.plan import Listener
 from lab.topology.networks import TrafficClass
+from protocol.io import timeouts
 from protocol.io.owner_gate import OwnerGate
 
 SO_BUF_LOCK = 72
@@ -173,7 +174,7 @@ class Pump:
                 await asyncio.sleep(timeout_s)
             else:
                 with contextlib.suppress(TimeoutError):
-                    async with asyncio.timeout(timeout_s):
+                    async with timeouts.timeout(timeout_s):
                         await wait_readable(self._source)
                     return
             timeout_s = min(2 * timeout_s, TIMEOUT_MAX_S)
@@ -264,7 +265,7 @@ class Connection:
             server.setsockopt(socket.IPPROTO_IP, socket.IP_BIND_ADDRESS_NO_PORT, 1)
             server.bind((self._source_address, 0))
             await self._handshake()
-            async with asyncio.timeout(CONNECT_TIMEOUT_S):
+            async with timeouts.timeout(CONNECT_TIMEOUT_S):
                 address = (self._listener.behind, self._listener.port)
                 await asyncio.get_running_loop().sock_connect(server, address)
             await self._pump_both(client, server)

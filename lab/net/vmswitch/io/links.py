@@ -6,6 +6,7 @@ from collections.abc import AsyncGenerator, AsyncIterator
 
 from lab.net.vmswitch.port import QUEUE_MAX, Port
 from protocol.errors import BadFrame
+from protocol.io import timeouts
 from protocol.io.clock import boottime
 from protocol.vm_switch import (
     Attach,
@@ -71,7 +72,7 @@ class GuestPort:
         self._check(attach)
         if self._worker is not None and not attach.is_boot:
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(HANDOVER_WAIT_S):
+                async with timeouts.timeout(HANDOVER_WAIT_S):
                     await self._is_free.wait()
             self._check(attach)
         if self._worker is not None:

@@ -26,7 +26,7 @@ from lab.net.vmswitch.ssh_key import ensure_key, public_path
 from lab.process.home import find_record
 from lab.process.namespaces import run_in_namespace
 from protocol.errors import BadFrame, ProtocolError
-from protocol.io import short_log
+from protocol.io import short_log, timeouts
 from protocol.io.owner_gate import OwnerGate
 from protocol.io.unix_path import short_path
 from protocol.vm_switch import Attach, Watch
@@ -187,7 +187,7 @@ async def _serve_lab(folder: Path, ends_with_lab: bool) -> None:
         while not stop.is_set() and (not ends_with_lab or _is_running(folder)):
             switch.maintain()
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(MAINTENANCE_INTERVAL_S):
+                async with timeouts.timeout(MAINTENANCE_INTERVAL_S):
                     await stop.wait()
     finally:
         await switch.close()

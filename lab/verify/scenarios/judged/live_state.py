@@ -1,6 +1,5 @@
 """The layout and the health of a live lab, from its API and its worker processes."""
 
-import asyncio
 import contextlib
 from collections.abc import AsyncIterator
 
@@ -12,6 +11,7 @@ from lab.process.home import LabRecord
 from lab.verify.recording.fault_impacts import Layout
 from lab.verify.recording.faults import layout_of
 from lab.verify.scenarios.conditions import StepReached
+from protocol.io import timeouts
 
 REQUEST_TIMEOUT_S = 1.0
 """Short, because the coordinator may be paused."""
@@ -30,7 +30,7 @@ async def fetch_layout(cluster: Cluster) -> Layout:
 async def fetch_step(cluster: Cluster) -> StepReached | None:
     """Return the step of the newest migration, if it is in progress and the coordinator answers."""
     with contextlib.suppress(CliError, TimeoutError):
-        async with asyncio.timeout(REQUEST_TIMEOUT_S):
+        async with timeouts.timeout(REQUEST_TIMEOUT_S):
             for attempt in await cluster.api.attempts(limit=1):
                 if (live := attempt["live"]) is not None:
                     return StepReached(attempt["attempt"], live["step"])
@@ -40,7 +40,7 @@ async def fetch_step(cluster: Cluster) -> StepReached | None:
 async def health_problems(cluster: Cluster) -> list[str]:
     """Return what keeps the cluster from being healthy after all faults have healed."""
     try:
-        async with asyncio.timeout(REQUEST_TIMEOUT_S):
+        async with timeouts.timeout(REQUEST_TIMEOUT_S):
             return [message async for message in _health_problems(cluster)]
     except (CliError, TimeoutError) as exc:
         return [f"the coordinator does not respond: {exc}"]

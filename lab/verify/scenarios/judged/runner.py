@@ -36,6 +36,7 @@ from lab.verify.scenarios.live.operations import send_request
 from lab.verify.scenarios.live_commands import RECOVER, InjectFault, RunCommands, parse_live_command
 from lab.verify.scenarios.requests import RequestContext, build_request
 from lab.verify.scenarios.script import Script
+from protocol.io import timeouts
 from protocol.io.clock import boottime
 from protocol.names import AttemptId
 
@@ -146,7 +147,7 @@ class ScheduleRunner:
     async def add_clients(self) -> None:
         """Start a client for each running service that has none. One without it is not checked."""
         with contextlib.suppress(CliError, LabError, TimeoutError):
-            async with asyncio.timeout(REQUEST_TIMEOUT_S):
+            async with timeouts.timeout(REQUEST_TIMEOUT_S):
                 online = [vm for vm in await self.cluster.api.vms() if vm["state"] == "Online"]
             await self.clients.add(
                 vm["name"] for vm in online if vm["workload"].startswith("service") and vm["switch"]
@@ -154,7 +155,7 @@ class ScheduleRunner:
 
     async def _observe(self) -> Observation | None:
         with contextlib.suppress(CliError, TimeoutError):
-            async with asyncio.timeout(REQUEST_TIMEOUT_S):
+            async with timeouts.timeout(REQUEST_TIMEOUT_S):
                 return await self.observer.observe()
         return None
 
