@@ -652,6 +652,7 @@ class AgentCore:
             self.vms.cached_images,
             no_carrier=self.no_carrier,
             lease_gap_s=self._lease_gap_s if lease_s else 0.0,
+            linux_tracking=self.config.linux_tracking,
         )
         self._lease_gap_s -= pong.lease_gap_s
         previous, self._last_pong = self._last_pong, pong

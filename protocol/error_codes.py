@@ -205,6 +205,7 @@ class ErrorCode(enum.StrEnum):
     OUT_OF_RANGE = "out-of-range", 422, LASTING, Win32.CLUSTER_PARAMETER_OUT_OF_BOUNDS
     PARTLY_DONE = "partly-done", 409, LASTING
     PERSONALITY = "personality", 409, LASTING
+    POST_COPY_UNAVAILABLE = "post-copy-unavailable", 409, LASTING
     QUORUM_PRESENT = "quorum-present", 409, LASTING
     QUORUM_RESOURCE = "quorum-resource", 409, LASTING, Win32.INVALID_OPERATION_ON_QUORUM
     QUORUM_WOULD_BE_LOST = "quorum-would-be-lost", 409, LASTING

@@ -4,7 +4,7 @@ NO_MIGRATION_NETWORK = "no-migration-network"
 CONNECTION_RESET = "connection-reset"
 
 POST_COPY_UNAVAILABLE = "post-copy-unavailable"
-"""The policy chose post-copy, but the target could not do it, so the switchover was pre-copy's."""
+"""In records up to 0.9.0: the target could not do post-copy, so the switchover was pre-copy's."""
 
 PROGRAM_EXITED = "program-exited"
 """The program of a VM's container image has exited with an error."""

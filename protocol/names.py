@@ -85,6 +85,21 @@ class WitnessKind(enum.Enum):
     """Takes the place of a file share, and differs from one only in how it is named and shown."""
 
 
+MAP_TRACKER = "map"
+"""The tracker of a node without the kernel's dirty tracking: guests mark the pages they write."""
+
+
+class LinuxTracking(enum.Enum):
+    """How a node follows a Linux guest's memory. The values are part of the wire format."""
+
+    KERNEL = "kernel"
+    WRITES_ONLY = "writes-only"
+    """The kernel tracks writes, but cannot make QEMU's system calls wait for a missing page."""
+
+    COMPARISON = "comparison"
+    """Pages are compared with a copy."""
+
+
 class WitnessState(enum.Enum):
     """The witness as seen by one node. The values are part of the wire format."""
 

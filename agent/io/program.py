@@ -63,6 +63,7 @@ def run(args: argparse.Namespace, source: type[Source] | None = None) -> None:
     Logger().info("tracker-chosen", tracker=tracker, why=reason)
     linux = probe_support(tracker)
     args.linux_problem, args.linux_tracker = linux.problem or "", linux.tracker
+    args.linux_tracking = linux.tracking
     if linux.problem is None:
         Logger().info("linux-tracker-chosen", tracker=linux.tracker, why=linux.reason)
         if args.accelerator == "kvm":
@@ -163,6 +164,7 @@ def build_config(
         switches=tuple(args.switch),
         certificate=certificate,
         linux_problem=args.linux_problem,
+        linux_tracking=args.linux_tracking,
         has_local_storage=True,
         processor=PROCESSORS[args.processor].with_accelerator(args.accelerator),
         installation=Installation(

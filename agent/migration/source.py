@@ -126,7 +126,6 @@ from protocol.units import plural
 DIGEST_MISMATCH = (
     "The target's memory differs from the source's; the guest keeps running on the source."
 )
-NO_PURE_POSTCOPY = "Pure post-copy is not possible; choose a policy that copies at least 1 round."
 
 LONG_LAST_ROUND_S = 0.003
 """A shorter last round waits for the devices to be saved.
@@ -214,13 +213,8 @@ def step(
             return _pause(
                 replace(precopy, waited_s=precopy.waited_s + now - since_s), order, context, now
             )
-        case PreparingPostcopy(precopy), PeerMessageReceived(_, DiscardReply(reason=reason)) if (
-            reason and precopy.is_pure_postcopy
-        ):
-            # Falling back to a pre-copy switchover would send all of the memory during the pause.
-            return _abort(
-                state, f"{NO_PURE_POSTCOPY} The target reported: {reason}", order, context, now
-            )
+        case PreparingPostcopy(), PeerMessageReceived(_, DiscardReply(reason=reason)) if reason:
+            return _abort(state, f"The target cannot do post-copy: {reason}", order, context, now)
         case PreparingPostcopy(), _ if (
             result := step_preparing(state, event, order, context)
         ) is not None:

@@ -56,7 +56,6 @@ class PrecopyProgress:
     `in_use_pages`: what the first round has to send; None for all pages.
     `is_pure_postcopy`: the policy chose post-copy before the first round, which then sends nothing.
     `latest_progress`: the newest figures of a round in progress, which may have ended since.
-    `fallback`: a code, if what the policy chose could not be done.
     `in_flight_since_s`: when the source went on from the last of `rounds`, which the target has yet
     to acknowledge.
     """
@@ -74,7 +73,6 @@ class PrecopyProgress:
     in_use_pages: int | None = None
     is_pure_postcopy: bool = False
     latest_progress: RoundRecord | None = None
-    fallback: str = ""
     in_flight_since_s: float | None = None
 
 

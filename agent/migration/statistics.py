@@ -32,7 +32,6 @@ def with_statistics(ended: Ended, switchover: Switchover, now: float) -> Ended:
         verified=True if switchover.digest and not precopy.post_copy else None,
         rounds=_confirmed_rounds(switchover),
         stop_reason=precopy.stop_reason,
-        fallback=precopy.fallback,
         waited_s=precopy.waited_s,
     )
 

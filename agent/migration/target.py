@@ -187,11 +187,11 @@ def step(
             return state, (DiscardPages(order.attempt, first, bitmap),)
         case _, PeerMessageReceived(_, DiscardRequest()) if accepts_discards(state):
             return state, (FinishDiscard(order.attempt),)
-        case _, PagesDiscarded(_, pages, reason, is_whole) if accepts_discards(state):
-            if reason and not is_whole:
+        case _, PagesDiscarded(_, pages, reason) if accepts_discards(state):
+            if reason:
                 return _abort(state, discard_failure_message(reason), order, context)
-            after = state if reason else Received(Missing(pages))
-            return after, (SendToPeer(order.attempt, DiscardReply(order.attempt, pages, reason)),)
+            reply = SendToPeer(order.attempt, DiscardReply(order.attempt, pages))
+            return Received(Missing(pages)), (reply,)
         case ((Received() | OpeningDisks() | Prepared()), LatePagesArrived(_, pages)) if (
             awaits_late(state)
         ):

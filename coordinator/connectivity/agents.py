@@ -29,6 +29,7 @@ from protocol.names import (
     Epoch,
     Hold,
     Incarnation,
+    LinuxTracking,
     Member,
     NetworkName,
     NodeName,
@@ -60,6 +61,8 @@ class Agent:
 
     no_carrier: tuple[NetworkName, ...] = ()
     """The networks on which the node's adapter has no link."""
+
+    linux_tracking: LinuxTracking = LinuxTracking.KERNEL
 
     witness: WitnessStatus | None = None
     """The witness status that the agent last reported."""
@@ -279,6 +282,7 @@ class Agent:
         had_lease = self.no_lease_since is None
         self.lease_s = pong.lease_s
         self.no_carrier = pong.no_carrier
+        self.linux_tracking = pong.linux_tracking
         if pong.delta is None or pong.delta.images_changed:
             self.cached_images = {image.vm: image.memory_bytes for image in pong.cached_images}
         if pong.view and not self.view:

@@ -7,7 +7,7 @@ from coordinator.requests import Declined
 from coordinator.storage.vm.requirements import has_growing_disks
 from coordinator.txn.state import CoreState
 from protocol.error_codes import ErrorCode
-from protocol.names import NodeName, VmName, VmSpec
+from protocol.names import MAP_TRACKER, LinuxTracking, NodeName, VmName, VmSpec
 
 _NO_SUPPORT = "its agent has no support for them: upgrade it"
 
@@ -18,6 +18,20 @@ def linux_problem(state: CoreState, node: NodeName, spec: VmSpec) -> str:
     if agent is None:
         return ""
     return _NO_SUPPORT if agent.hello.linux_problem is None else agent.hello.linux_problem
+
+
+def post_copy_problem(state: CoreState, node: NodeName, spec: VmSpec) -> str:
+    """Return what a connected node lacks to make the guest wait for missing pages, if anything."""
+    agent = state.agents.by_node(node)
+    if agent is None or spec.workload.name == "idle":  # an idle guest touches no page
+        return ""
+    if agent.hello.tracker == MAP_TRACKER:
+        return "the kernel's dirty tracking, which needs Linux 6.7 and userfaultfd"
+    if spec.guest is None or agent.linux_tracking is LinuxTracking.KERNEL:
+        return ""
+    if agent.linux_tracking is LinuxTracking.COMPARISON:
+        return "the kernel's dirty tracking for Linux guests"
+    return "CAP_SYS_PTRACE or vm.unprivileged_userfaultfd=1, which a Linux guest needs"
 
 
 def is_too_old(state: CoreState, node: NodeName, spec: VmSpec) -> bool:

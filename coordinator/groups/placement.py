@@ -51,7 +51,7 @@ class Candidates:
 
     With `soon`, brief obstacles do not count. `ignoring` leaves out the rules that the caller's
     question is not about. `group` and `memory_bytes` replace the VM's own. `kept_slots` and `disk`
-    are explained in `Need`, and `planned` in `OpenMoves`.
+    are explained in `Need`, and `planned` in `OpenMoves`. An empty `policy` is the cluster's.
 
     Nodes are checked on demand, because the first choice is usually eligible.
     """
@@ -69,6 +69,7 @@ class Candidates:
         kept_slots: Mapping[NodeName, int] = NO_RESERVED_SLOTS,
         disk: DiskRow | None = None,
         planned: Mapping[VmName, NodeName] | None = None,
+        policy: str = "",
     ) -> None:
         self._moves = OpenMoves(state, vm.name, planned or {})
         will_run = arrival is Arrival.START or not vm.is_off
@@ -82,6 +83,7 @@ class Candidates:
             barred_nodes=affinity.barred_nodes(state.cache, vm.name) if will_run else {},
             kept_slots=kept_slots,
             disk=disk,
+            policy=policy or state.config.policy,
         )
         self._soon = soon
         self._rules = [

@@ -78,6 +78,9 @@ class Need:
     disk: DiskRow | None
     """The disk from Available Storage on which a new VM is created."""
 
+    policy: str
+    """The policy of a live migration, with its parameters."""
+
     def lacking_bytes(self, node: NodeName) -> int:
         """Return how much more memory the node would need, or less than 1 if it has enough."""
         free = capacity.unowned_bytes(self.state, node) - self.reserved_bytes.get(node, 0)
@@ -288,6 +291,21 @@ def runs_its_guest(need: Need, node: NodeName) -> Obstacle | None:
     )
 
 
+def can_do_post_copy(need: Need, node: NodeName) -> Obstacle | None:
+    """A plug-in policy cannot be known in advance. Its post-copy fails before the guest pauses."""
+    if need.policy.partition(":")[0].lower() != "post-copy":
+        return None
+    lack = capabilities.post_copy_problem(need.state, node, need.vm.spec)
+    if not lack:
+        return None
+    remedy = "choose another policy, such as auto-converge, or see hvlab doctor"
+    message = (
+        f"Node {node} cannot take {need.vm.name} by post-copy, because it lacks {lack}: {remedy}."
+    )
+    refusal = Declined(ErrorCode.POST_COPY_UNAVAILABLE, message, is_lab_limit=True)
+    return Obstacle(refusal, f"cannot do post-copy (it lacks {lack})", remedy)
+
+
 def has_a_recent_agent(need: Need, node: NodeName) -> Obstacle | None:
     vm = need.vm
     refusal = capabilities.check_agent(need.state, node, vm.name, vm.spec)
@@ -468,6 +486,7 @@ RULES: tuple[Rule, ...] = (
     Rule(keeps_anti_affinity, is_setting=True, is_checked_at_commit=True),
     Rule(runs_its_version),
     Rule(runs_its_guest),
+    Rule(can_do_post_copy, skips=_ALL_BUT_LIVE, suggests_nodes=True),
     Rule(has_a_recent_agent),
     Rule(connects_its_adapters, suggests_nodes=True, is_checked_at_commit=True),
     Rule(opens_its_isos),

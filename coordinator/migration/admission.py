@@ -55,6 +55,7 @@ def migration_target(
     target: NodeName | None,
     kept: Mapping[NodeName, int] = NO_RESERVED_SLOTS,
     row: VmRow | None = None,
+    policy: str = "",
 ) -> tuple[VmRow, NodeName] | Declined:
     """Run all admission checks, and return the VM and its target or the most relevant refusal.
 
@@ -77,7 +78,7 @@ def migration_target(
         return refusal
     if refusal := requirements.check_may_migrate(state, row, target):
         return refusal
-    chosen = Candidates(state, row, Arrival.LIVE, kept_slots=kept).choose(target)
+    chosen = Candidates(state, row, Arrival.LIVE, kept_slots=kept, policy=policy).choose(target)
     return chosen if isinstance(chosen, Declined) else (row, chosen)
 
 

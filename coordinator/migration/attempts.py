@@ -6,7 +6,7 @@ from coordinator.eventlog import entries
 from coordinator.events import RequestId
 from coordinator.groups.migration_slots import NO_RESERVED_SLOTS
 from coordinator.groups.ownership import Puts, abort_attempt, group_puts, mark_placed
-from coordinator.migration import admission, options, queue, with_storage
+from coordinator.migration import admission, options, queue, transfer_checks, with_storage
 from coordinator.migration.migrate_request import MigrateVm
 from coordinator.migration.preferred_network import preferred_network
 from coordinator.migration.records import attempt_record, merge_parts, merge_rounds, new_attempt_row
@@ -98,8 +98,10 @@ class MigrateVmPlan(Operation[MigrateVm]):
         migration_options = options.with_overrides(
             core_state.cache, self.body.options, self.body.vm
         )
-        invalid = admission.check_policy(self.body.policy) or admission.check_options(
-            migration_options
+        invalid = (
+            admission.check_policy(self.body.policy)
+            or admission.check_options(migration_options)
+            or transfer_checks.check(core_state, self.body, migration_options)
         )
         if invalid is not None:
             migration_options = options.defaults(core_state.cache)  # never store invalid options
@@ -159,7 +161,9 @@ class MigrateVmPlan(Operation[MigrateVm]):
             if refusal := self._check_not_queued(state):
                 return refusal
             reserved = queue.reserved_slots(state, queue.ahead_of(state.cache, priority))
-        checked = admission.migration_target(state, self.body.vm, self.body.target, reserved)
+        checked = admission.migration_target(
+            state, self.body.vm, self.body.target, reserved, policy=self.body.policy
+        )
         if isinstance(checked, Declined) and checked.code == ErrorCode.VOLUME_MOVING:
             return self._check_not_queued(state) or checked
         if self.keeps_soft_rules and not isinstance(checked, Declined):

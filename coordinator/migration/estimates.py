@@ -335,16 +335,19 @@ def check_vm(state: CoreState, body: EstimateVm) -> Declined | None:
         return Declined(ErrorCode.VM_OFF, message)
     if refusal := requirements.check_source(state, vm):
         return refusal
-    return None if body.target is None else check_target(state, vm, body.target)
+    return None if body.target is None else check_target(state, vm, body.target, body.policy)
 
 
-def check_target(state: CoreState, vm: VmRow, target: NodeName) -> Declined | None:
+def check_target(
+    state: CoreState, vm: VmRow, target: NodeName, policy: str = ""
+) -> Declined | None:
     """Decline a target that the migration itself would refuse, unless it is only busy."""
     if target == vm.owner:
         return admission.same_node_error(vm)
     # A VM with local files can migrate together with them, which an estimate cannot specify.
     ignoring = placement_rules.ON_FILES if requirements.is_local(state, vm.spec) else ()
-    return Candidates(state, vm, Arrival.LIVE, soon=True, ignoring=ignoring).check(target)
+    candidates = Candidates(state, vm, Arrival.LIVE, soon=True, ignoring=ignoring, policy=policy)
+    return candidates.check(target)
 
 
 def check_drain(state: CoreState, node: NodeName) -> Declined | None:

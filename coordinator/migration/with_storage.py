@@ -48,7 +48,9 @@ def begin(
     if isinstance(moving, Declined):
         return moving
     assert moving.move is not None, vm.name
-    checked = admission.migration_target(state, vm.name, target, row=as_arriving(moving))
+    checked = admission.migration_target(
+        state, vm.name, target, row=as_arriving(moving), policy=body.policy
+    )
     if isinstance(checked, Declined) and checked.code != ErrorCode.NODE_BUSY:
         return checked
     return moves.begin_writes(
@@ -70,11 +72,13 @@ def admit(
 ) -> tuple[VmRow, NodeName] | Declined:
     """Run the admission checks for a queued attempt, with or without storage."""
     if (move := move_of(state, row)) is None:
-        return admission.migration_target(state, row.vm, row.target, kept)
+        return admission.migration_target(state, row.vm, row.target, kept, policy=row.policy)
     vm = state.cache.vms[row.vm]
     if not move.is_open:
         return Declined(ErrorCode.STORAGE_MOVE_FAILED, moves.failure_reason(move))
     if not move.is_mirrored or moves.has_lost_host(state, move):
         return Declined(ErrorCode.STORAGE_COPYING, f"Its files are being copied to {move.volume}.")
-    checked = admission.migration_target(state, row.vm, row.target, kept, as_arriving(vm))
+    checked = admission.migration_target(
+        state, row.vm, row.target, kept, as_arriving(vm), row.policy
+    )
     return checked if isinstance(checked, Declined) else (vm, checked[1])

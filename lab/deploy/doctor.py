@@ -229,7 +229,7 @@ def check_linux_tracking(support: LinuxSupport) -> Check:
         return Check(
             "post-copy for Linux guests",
             None if support.has_postcopy else "userfaultfd is limited to faults in user mode",
-            "post-copy of a Linux VM to this machine falls back to pre-copy",
+            "post-copy of a Linux VM to this machine is refused",
             "run as root, or set the sysctl vm.unprivileged_userfaultfd=1",
         )
     is_forced = support.reason.startswith(TRACKER_VARIABLE)
@@ -237,8 +237,7 @@ def check_linux_tracking(support: LinuxSupport) -> Check:
         "kernel dirty page tracking for Linux guests",
         f"comparison is used, because {support.reason}",
         "a migration keeps a copy of the guest's memory in use, and scans it after each round and "
-        "in the blackout, which grows with that memory; post-copy is unavailable, and falls back "
-        "to pre-copy",
+        "in the blackout, which grows with that memory; post-copy is refused",
         f"unset {TRACKER_VARIABLE}" if is_forced else KERNEL_TRACKING_REMEDY,
     )
 
@@ -271,7 +270,7 @@ def check_machine() -> list[Check]:
         Check(
             "kernel dirty page tracking",
             tracking_problem,
-            "synthetic guests mark their own dirty pages, and post-copy falls back to pre-copy",
+            "synthetic guests mark their own dirty pages, and post-copy is refused",
             "use Linux 6.7 or newer with 4 KiB pages, and allow userfaultfd",
         ),
         Check(

@@ -161,8 +161,8 @@ class AttemptRecord(TypedDict):
     ]
     fallback: Annotated[
         str,
-        "post-copy-unavailable if the policy chose post-copy, but the switchover was that of "
-        "pre-copy; otherwise empty",
+        "empty, except in records of releases up to 0.9.0: post-copy-unavailable if the policy "
+        "chose post-copy, but the switchover was that of pre-copy",
     ]
     total_s: float | None
     blackout_s: Annotated[

@@ -32,8 +32,7 @@ class DiscardRequest:
 class DiscardReply:
     """The target has discarded the listed pages; `pages` is their number.
 
-    If `reason` is set, it cannot run with missing pages and discarded none, so they must be sent
-    before switchover.
+    If `reason` is set, it cannot run with missing pages, and the source aborts.
     """
 
     wire_tag: ClassVar[str] = "MissingTaken"

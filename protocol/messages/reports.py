@@ -14,6 +14,7 @@ from protocol.names import (
     Epoch,
     Hold,
     Incarnation,
+    LinuxTracking,
     NetworkName,
     NodeName,
     Step,
@@ -168,6 +169,10 @@ class Pong(Header):
     no_carrier: tuple[NetworkName, ...] = field(default=(), metadata={"optional": True})
     lease_gap_s: float = field(default=0.0, metadata=added_in(3, advisory=True))
     """The length of the guests' pauses for lack of a lease that ended since the last report."""
+
+    linux_tracking: LinuxTracking = field(
+        default=LinuxTracking.KERNEL, metadata=added_in(8, advisory=True)
+    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -427,4 +432,4 @@ class Ended(Header):
     """The digest of all the memory that this side handed over or received, if that was ordered."""
 
     fallback: str = field(default="", metadata=added_in(5, advisory=True))
-    """A code of `protocol.failure_causes`, if the source could not do what the policy chose."""
+    """Set only by releases up to 0.9.0, in which a post-copy could turn into a pre-copy."""

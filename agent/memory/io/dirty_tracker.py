@@ -18,10 +18,10 @@ from agent.memory.io.shared_file import create_shared, map_shared
 from agent.memory.io.uffd_write_protect import PagemapScan, track_writes
 from agent.memory.page_cells import clip
 from agent.memory.page_runs import Runs, all_pages, marked_among, no_runs, spans, union
-from protocol.names import PAGE_BYTES
+from protocol.names import MAP_TRACKER, PAGE_BYTES
 
 KERNEL = "kernel"
-MAP = "map"
+MAP = MAP_TRACKER
 PREFERENCES = ("auto", KERNEL, MAP)
 _GAP_PAGES = 512
 """For a gap of this many pages, two scans are cheaper than one that includes the gap."""
@@ -248,7 +248,10 @@ def describe_tracking_error(error: OSError) -> str:
 def choose_tracker(
     preference: str = "auto", probe: Callable[[], str | None] | None = None
 ) -> tuple[str, str]:
-    """Return the tracker for this machine, and a sentence that explains the choice."""
+    """Return the tracker for this machine, and a sentence that explains the choice.
+
+    Raises `ValueError` if the kernel's tracker is asked for by name, and does not work.
+    """
     assert preference in PREFERENCES, f"{preference!r} is not one of {PREFERENCES}"
     if preference == MAP:
         return MAP, "Guests mark the pages they write, as configured."
@@ -257,6 +260,11 @@ def choose_tracker(
         return (
             KERNEL,
             "The kernel tracks writes (userfaultfd and PAGEMAP_SCAN); the self-test passed.",
+        )
+    if preference == KERNEL:
+        raise ValueError(
+            f"--tracker is {KERNEL}, but kernel tracking is unavailable ({failure}): use Linux 6.7 "
+            "or later and permit userfaultfd, or omit the option."
         )
     return (
         MAP,

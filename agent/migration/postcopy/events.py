@@ -119,15 +119,11 @@ class DiscardBitmapReady:
 
 @dataclass(frozen=True, slots=True)
 class PagesDiscarded:
-    """The target has discarded `pages` pages. A `reason` means that discarding failed.
-
-    `is_intact`: nothing was discarded, because the guest has no userfaultfd for missing pages.
-    """
+    """The target has discarded `pages` pages. A `reason` means that discarding failed."""
 
     attempt: AttemptId
     pages: int
     reason: str = ""
-    is_intact: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -32,7 +32,6 @@ from agent.migration.source_states import (
     Switchover,
     progress_report,
 )
-from protocol.failure_causes import POST_COPY_UNAVAILABLE
 from protocol.messages import (
     DiscardReply,
     DiscardRequest,
@@ -65,11 +64,7 @@ def step_preparing(
         case DiscardBitmapReady(_, parts):
             messages: tuple[MigrationMessage, ...] = (*parts, DiscardRequest(order.attempt))
             return state, tuple(SendToPeer(order.attempt, message) for message in messages)
-        case PeerMessageReceived(_, DiscardReply(_, pages, reason)) if not state.opening:
-            if reason:
-                return replace(
-                    state, precopy=_fall_back_to_precopy(state.precopy, reason), ready=True
-                ), ()
+        case PeerMessageReceived(_, DiscardReply(_, pages)) if not state.opening:
             if pages and not state.second_bitmap:  # the guest kept writing during the discard
                 return replace(state, second_bitmap=True), (RescanDirty(order.attempt),)
             if not context.can_prepare_early(order.verify):
@@ -80,17 +75,6 @@ def step_preparing(
             precopy = replace(state.precopy, storage_opened=True)
             return replace(state, precopy=precopy, opening=False, ready=True), ()
     return None
-
-
-def _fall_back_to_precopy(precopy: PrecopyProgress, reason: str) -> PrecopyProgress:
-    """Fall back to a pre-copy switchover and add the cause to the stop reason."""
-    note = f"Fell back to pre-copy because the target reported: {reason}"
-    return replace(
-        precopy,
-        post_copy=False,
-        stop_reason=f"{precopy.stop_reason} {note}",
-        fallback=POST_COPY_UNAVAILABLE,
-    )
 
 
 def build_late_pages_action(precopy: PrecopyProgress, order: Migrate) -> SendLatePages:

@@ -2,7 +2,7 @@
 
 There are three answers besides yes:
 
-* The run measured something else. After a fallback it is skipped, and on a wrong network it fails.
+* The run measured something else. It then fails, as on a wrong network.
 * Its operation failed under a fault, or a guest restarted. The run keeps its figures, which are
   held apart from those of other outcomes (`runs.by_outcome`).
 * A setting had nothing to act on. The figures are those of the case, and `no_effect` says why.
@@ -14,13 +14,12 @@ import math
 from collections.abc import Iterator, Sequence
 
 from agent.guests.workloads import rate_bytes_per_s
-from agent.memory.io.dirty_tracker import KERNEL
 from coordinator.migration.io.forecast_schemas import EstimateBody
 from coordinator.migration.link_estimate import STRIPE_BYTES
 from lab.bench.experiment import actions
 from lab.bench.experiment.case import Case
 from lab.bench.experiment.cluster_settings import WHOLE_DISK
-from lab.bench.experiment.runs import Run, as_fallen_back
+from lab.bench.experiment.runs import Run
 from lab.common.errors import LabError
 from protocol.api.attempts import Attempt
 from protocol.names import Step
@@ -52,8 +51,6 @@ def checked(case: Case, run: Run, records: Sequence[Attempt], networks: Sequence
 
     `records` are its committed migrations, and `networks` those that they could take, best first.
     """
-    if any(record.get("fallback") for record in records):
-        return as_fallen_back(run)
     no_effect = unused_options(case, records)
     no_effect |= _unused_networks(case, records, networks)
     no_effect |= _unused_conditions(case, run, records)
@@ -100,13 +97,10 @@ def _was_throttled(records: Sequence[Attempt]) -> bool:
     return any(row["throttle"] for record in records for row in record["rounds"])
 
 
-def unused_in_forecast(case: Case, tracker: str) -> dict[str, str]:
+def unused_in_forecast(case: Case) -> dict[str, str]:
     stated = [*case.options, *(["verify"] if case.verify != "off" else [])]
     ignored = [key for key in stated if key == "verify" or key not in EstimateBody.model_fields]
-    unused = dict.fromkeys(ignored, "a forecast ignores it")
-    if _policy_name(case) == "post-copy" and tracker != KERNEL:
-        unused["policy"] = "post-copy needs the kernel's dirty tracking (see hvlab doctor)"
-    return unused
+    return dict.fromkeys(ignored, "a forecast ignores it")
 
 
 def _policy_name(case: Case) -> str:

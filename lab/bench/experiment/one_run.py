@@ -266,5 +266,5 @@ async def predict(testbed: Testbed, case: Case) -> Run:
         **likely,
         **counts,
         "dirty_tracker": tracker,
-        "no_effect": effects.unused_in_forecast(case, tracker),
+        "no_effect": effects.unused_in_forecast(case),
     }

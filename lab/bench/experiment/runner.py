@@ -15,7 +15,7 @@ from typing import IO, Any
 import uvloop
 
 from agent.memory.io.guest_memory import available_bytes
-from cli.errors import CliError
+from cli.errors import CliError, RequestRefused
 from hvlab.io.site import Site
 from lab.bench.experiment import one_run
 from lab.bench.experiment.case import Case
@@ -46,6 +46,7 @@ from lab.net.fabric.layout import COMPOSE
 from lab.process.home import Home
 from lab.process.interrupts import interrupt_on_termination, uninterrupted
 from lab.topology.topology import Topology
+from protocol.error_codes import ErrorCode
 from protocol.io.clock import boottime
 from protocol.units import exact_size, plural
 from protocol.workload import BUILTIN_TRACES, parse_workload
@@ -263,7 +264,7 @@ async def _run_all(
             testbed = await labs.testbed_for(case, predict=predict)
             run = await _run(testbed, case, experiment.warmup, predict)
             record({"case": case.name, "repeat": repeat, **run})
-            if run["outcome"] == "failed":
+            if run["outcome"] in ("failed", "skipped"):  # it has not undone its changes
                 if lab.fabric == COMPOSE:  # only the host can replace the lab
                     return
                 await testbed.stop()
@@ -393,4 +394,7 @@ async def _run(testbed: Testbed, case: Case, warmup: int, predict: bool) -> Run:
     except (LabError, CliError) as error:
         if isinstance(error, NotRestored) and not testbed.is_own:
             raise
+        if isinstance(error, RequestRefused) and error.code == ErrorCode.POST_COPY_UNAVAILABLE:
+            reason = f"it was refused: {str(error).removesuffix('.')}"
+            return {"outcome": "skipped", "reason": reason, "fallback": error.code}
         return {"outcome": "failed", "reason": str(error)}

@@ -76,7 +76,7 @@ def values(runs: Sequence[Run], result: str) -> list[float]:
 
 
 def as_fallen_back(run: Run) -> Run:
-    """Return the run without its figures, which are those of another policy than its case's."""
+    """Return a stored run without its figures, which are those of another policy than its own."""
     kept = {key: run[key] for key in ("case", "repeat", "dirty_tracker") if key in run}
     return kept | {"outcome": "skipped", "reason": FELL_BACK, "fallback": POST_COPY_UNAVAILABLE}
 

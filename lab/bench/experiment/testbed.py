@@ -14,7 +14,6 @@ from lab.bench.experiment.effects import missed_write_rate, unused_options
 from lab.bench.experiment.filled_disks import import_filled_disks
 from lab.bench.experiment.flush_latency import measure_flush_s
 from lab.bench.experiment.probe import Probe
-from lab.bench.experiment.runs import FELL_BACK
 from lab.common.errors import LabError
 from lab.common.polling import until
 from lab.deploy.cluster import ANY_PORT, Cluster, make_topology, running_cluster
@@ -316,7 +315,7 @@ class Testbed:
             await _take_checkpoint(cluster, name)
 
     async def measure(self, case: Case) -> Measurement:
-        """Run and measure one migration. Raises NotAvailable if it fails or falls back."""
+        """Run and measure one migration. Raises NotAvailable if it fails or is refused."""
         try:
             cluster = await self.prepare(case)
             if case.options.get("kept"):
@@ -326,8 +325,6 @@ class Testbed:
         except (LabError, CliError) as error:
             await self.stop()
             raise NotAvailable(str(error)) from error
-        if record.get("fallback"):
-            raise NotAvailable(f"Not measured, because {FELL_BACK}.")
         return replace(
             run,
             flush_s=measure_flush_s(cluster.lab.state_dir),

@@ -174,6 +174,8 @@ class Operators:
             return MigrateVm(vm, target, policy, verify)
         # Rounds overlap on such a link, so the order of a page's copies matters.
         options = (("streams", random.randint(1, 3)), ("delta_bytes", random.choice([0, 1 << 20])))
+        if policy == PURE_POST_COPY:  # which has no rounds, and refuses several streams
+            return MigrateVm(vm, target, policy, verify)
         return MigrateVm(vm, target, policy, verify, options)
 
     def _create(self) -> None:

@@ -129,10 +129,11 @@ async def test_ten_verified_migrations_of_a_writing_guest(lab, session):
     writer = await lab.start_ssh(WRITER.format("/data/lines"))
     first_synced = await asyncio.wait_for(writer.stdout.readline(), WITHIN_S)
 
+    usable = OPTIONS if session.tracker == KERNEL else OPTIONS[:3]  # the others are refused
     for number in range(10):
         began_s = time.monotonic()
         before_s = await uptime_s(shell)
-        moved = await lab.move(verify="full", **OPTIONS[number % len(OPTIONS)])
+        moved = await lab.move(verify="full", **usable[number % len(usable)])
 
         assert moved["outcome"] == "completed", moved["reason"]
         assert moved["verified"]

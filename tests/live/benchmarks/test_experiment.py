@@ -79,7 +79,7 @@ cases:
 
 
 @pytest.mark.slow
-def test_rows_tell_of_a_fallback_and_of_a_failed_migration(tmp_path):
+def test_rows_tell_of_a_refused_post_copy_and_of_a_failed_migration(tmp_path):
     cli = Cli(tmp_path, "")
     file = tmp_path / "e.yaml"
     file.write_text(DEPARTURES)
@@ -90,6 +90,8 @@ def test_rows_tell_of_a_fallback_and_of_a_failed_migration(tmp_path):
 
     post_copy, hit = json.loads(done.stdout)["migrations"]
     assert post_copy["fallback"] == "post-copy-unavailable", done.stderr
+    assert post_copy["outcome"] == "skipped"
+    assert "refused" in post_copy["reason"]
     assert post_copy["blackout_s"] is None
     assert "Linux 6.7" in done.stderr
     assert hit["operation_outcome"] == "failed"

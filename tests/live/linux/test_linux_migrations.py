@@ -81,7 +81,10 @@ async def test_migrations_under_load_lose_nothing(cli, first, second, processors
         first_synced = await asyncio.wait_for(writer.stdout.readline(), WITHIN_S)
         with contextlib.closing(GapProbe(redis)) as counter, redis_load(redis):
             for number in range(MIGRATIONS or 2):
-                moved = await lab.move(verify="full", **OPTIONS[number % len(OPTIONS)])
+                options = OPTIONS[number % len(OPTIONS)]
+                if COMPARE in trackers.values() and "policy" in options:
+                    options = {}  # post-copy needs the kernel's tracking
+                moved = await lab.move(verify="full", **options)
 
                 assert (moved["outcome"], moved["verified"]) == ("completed", True), moved["reason"]
                 is_compared = moved["rounds"][0]["compared_pages"] > 0

@@ -40,19 +40,19 @@ def check_only_owner_reaches(redis):
 
 
 @pytest.mark.parametrize("may_trace", [pytest.param(True, marks=needs_kernel_tracking), False])
-def test_pre_copy_works_and_post_copy_falls_back(tmp_path, may_trace):
+def test_pre_copy_works_and_post_copy_is_refused(tmp_path, may_trace):
     cli = Cli(tmp_path, TOPOLOGY)
     prefix = [*unprivileged(tmp_path), *(() if may_trace else without_tracing.PREFIX)]
     env = {**cli.env, "HOME": str(tmp_path), VARIABLE: str(require_image().folder)}
     env.pop("HVLAB_LINUX_TRACKER", None)
     is_permitted = Path("/proc/sys/vm/unprivileged_userfaultfd").read_text().strip() == "1"
 
-    def hvlab(*args):
+    def hvlab(*args, code=0):
         argv = [*prefix, *cli.argv(*args, "--json")]
         done = subprocess.run(
             argv, cwd=ROOT, env=env, capture_output=True, text=True, timeout=WITHIN_S, check=False
         )
-        assert done.returncode == 0, done
+        assert done.returncode == code, done
         return json.loads(done.stdout)
 
     hvlab("up", str(cli.topology))
@@ -65,16 +65,15 @@ def test_pre_copy_works_and_post_copy_falls_back(tmp_path, may_trace):
             if os.geteuid() == 0:
                 host, port = hvlab("vm", "show", "lin")["ports"]["redis"].split(":")
                 check_only_owner_reaches((host, int(port)))
-        moved = hvlab(
-            *("migrate", "lin", "--verify", "full", "--policy", "post-copy", "--downtime", "10us"),
-            *("--rate", "50MB/s"),
-        )
+        is_refused = not (may_trace and is_permitted)
+        post_copy = hvlab("migrate", "lin", "--policy", "post-copy", code=int(is_refused))
+        moved = hvlab("migrate", "lin", "--verify", "full")
     finally:
         hvlab("down", "--all")
 
     assert (moved["outcome"], moved["verified"]) == ("completed", True)
-    if may_trace:
-        assert ("vm.unprivileged_userfaultfd" in moved["reason"]) is not is_permitted
-    else:
-        assert "needs the kernel's dirty tracking" in moved["reason"]
+    if is_refused:
+        lack = "vm.unprivileged_userfaultfd" if may_trace else "the kernel's dirty tracking"
+        assert post_copy["error"]["code"] == "post-copy-unavailable"
+        assert lack in post_copy["error"]["message"]
     assert all((round_["compared_pages"] == 0) is may_trace for round_ in moved["rounds"])

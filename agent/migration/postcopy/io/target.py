@@ -89,9 +89,6 @@ class PostcopyTarget:
         self._faulted_at: dict[int, float] = {}
         self._waits_s: list[float] = []
         self._error = ""
-        self._is_intact = False
-        """Nothing was discarded, and nothing will be."""
-
         self._faults: FaultHandler | None = None
         self._sock: socket.socket | None = None
         self._bitmap_sock: socket.socket | None = None
@@ -133,7 +130,6 @@ class PostcopyTarget:
                 self._error = NO_KERNEL_FAULTS if is_linux else NO_FAULT_HANDLING
                 if worker.config.tracker == COMPARE:
                     self._error = NO_KERNEL_TRACKING
-                self._is_intact = True
             else:
                 try:
                     self._faults.set_blocking(True)
@@ -169,14 +165,8 @@ class PostcopyTarget:
         if not self._is_closing:
             self._awaits_late = self._can_discard()
             self._start_fault_thread()
-            if self._is_intact:  # fall back to pre-copy
-                self._missing[self._listed.numbers()] = False
-                self._vm.has_missing_pages = False
             self._missing_count = self.missing().pages
-            counted = PagesDiscarded(
-                self._attempt, self._missing_count, self._error, self._is_intact
-            )
-            self._feed(counted)
+            self._feed(PagesDiscarded(self._attempt, self._missing_count, self._error))
 
     # ---- Late pages (S9) and fetching (S14)
 
@@ -192,9 +182,8 @@ class PostcopyTarget:
         self._run_in_thread(self._receive, sock)
 
     async def wait_for_late_pages(self) -> None:
-        """Wait until the late pages are in memory. Returns at once after a fallback to pre-copy."""
-        if not self._is_intact:
-            await self._late_arrived.wait()
+        """Wait until the late pages are in memory."""
+        await self._late_arrived.wait()
 
     def missing(self) -> Runs:
         """Return a snapshot of the missing pages."""

@@ -15,7 +15,7 @@ from pathlib import Path
 from agent.memory.io.compare_tracker import COMPARE
 from agent.memory.io.dirty_tracker import KERNEL
 from agent.vm.qemu.io.inject import WrapperError, is_script, spawn_tracked
-from protocol.names import QEMU_MACHINE
+from protocol.names import QEMU_MACHINE, LinuxTracking
 
 PROGRAM = "qemu-system-x86_64"
 TRACKER_VARIABLE = "HVLAB_LINUX_TRACKER"
@@ -38,6 +38,12 @@ class LinuxSupport:
     tracker: str = COMPARE
     reason: str = ""
     has_postcopy: bool = False
+
+    @property
+    def tracking(self) -> LinuxTracking:
+        if self.tracker == COMPARE:
+            return LinuxTracking.COMPARISON
+        return LinuxTracking.KERNEL if self.has_postcopy else LinuxTracking.WRITES_ONLY
 
 
 def find_qemu() -> str | None:

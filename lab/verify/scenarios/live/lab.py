@@ -101,6 +101,9 @@ LONG_ROUNDS = (("rate_bytes_per_s", 16_000_000), ("marking", Marking.ROUND.value
 Progress is reported every 0.2 s.
 """
 
+LONG_LINUX_ROUNDS = (LONG_ROUNDS[0], ("marking", Marking.SENT.value))
+"""This defers no page either, and suits a node that compares the guest's pages with a copy."""
+
 LONG_SWITCHOVER = (("rate_bytes_per_s", 12_000_000), ("downtime_s", 10.0))
 """One round, then a final transfer (S9) that keeps the guest paused for more than a second."""
 
@@ -280,7 +283,7 @@ def migration_options_for(script: Script) -> tuple[tuple[str, Any], ...]:
     round.
     """
     if any(trigger.watches_rounds for trigger in script.triggers):
-        return LONG_ROUNDS
+        return LONG_LINUX_ROUNDS if script.creates_linux_vms else LONG_ROUNDS
     if not script.steps:
         return ()
     return LONG_SWITCHOVER if script.steps & SWITCHOVER_STEPS else MANY_ROUNDS

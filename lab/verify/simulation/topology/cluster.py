@@ -115,6 +115,7 @@ class TopologyCluster(SimCluster):
             Programs(agent=()).agent_argv(self.topology, layout, node, STATE_DIR, [control])
         )
         args.linux_problem = default.linux_problem
+        args.linux_tracking = default.linux_tracking
         config = build_config(args, default.endpoint, default.tracker, default.policies, b"")
         return replace(config, limits=default.limits, has_local_storage=False)
 

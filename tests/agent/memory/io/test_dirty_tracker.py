@@ -176,13 +176,18 @@ def test_idle_tracker_reports_no_dirty_pages() -> None:
 
 def test_choose_tracker_probes_kernel_and_falls_back_with_reason() -> None:
     assert choose_tracker("auto", lambda: None)[0] == KERNEL
-    name, reason = choose_tracker("kernel", lambda: "Operation not permitted")
+    name, reason = choose_tracker("auto", lambda: "Operation not permitted")
     assert name == MAP
     assert reason.endswith("kernel tracking is unavailable: Operation not permitted.")
     assert choose_tracker("map", lambda: None) == (
         MAP,
         "Guests mark the pages they write, as configured.",
     )
+
+
+def test_kernel_tracker_that_is_asked_for_by_name_is_not_replaced() -> None:
+    with pytest.raises(ValueError, match="Operation not permitted"):
+        choose_tracker("kernel", lambda: "Operation not permitted")
 
 
 def test_choose_tracker_on_this_host_returns_name_and_reason() -> None:

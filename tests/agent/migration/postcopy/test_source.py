@@ -205,26 +205,15 @@ def test_pause_waits_for_leader_without_extra_round() -> None:
     assert actions == (SetHolds(VM, ORDER.epoch, Hold.ATTEMPT),)
 
 
-@pytest.mark.parametrize("linked", [True, False])
-def test_source_falls_back_to_precopy_when_target_cannot_do_postcopy(
-    linked: bool,
-) -> None:
+def test_source_aborts_before_the_pause_when_target_cannot_do_postcopy() -> None:
     progress = replace(PRECOPY_PROGRESS, post_copy=True, stop_reason="1 round is over.")
     cannot = PeerMessageReceived(A, DiscardReply(A, 0, "its kernel cannot."))
 
-    state, actions = step(
-        PreparingPostcopy(progress, 1.0), cannot, AFTER_ONE, here(linked=linked), 1.5
-    )
-    if not linked:
-        state, actions = step(state, LeaderConnected(), AFTER_ONE, here(), 2.0)
-    assert isinstance(state, Pausing)
-    assert actions == (SetHolds(VM, ORDER.epoch, Hold.ATTEMPT),)
-    reason = "1 round is over. Fell back to pre-copy because the target reported:"
-    assert state.switchover.precopy.stop_reason == f"{reason} its kernel cannot."
-    assert state.switchover.precopy.fallback == "post-copy-unavailable"
+    state, actions = step(PreparingPostcopy(progress, 1.0), cannot, AFTER_ONE, here(), 1.5)
 
-    state, actions = step(state, GuestPaused(VM, 9, 0.001), AFTER_ONE, here(), 2.0)
-    assert isinstance(actions[0], SendLastPages)
+    assert isinstance(state, AbortedLocally)
+    assert "its kernel cannot." in state.report.reason
+    assert not any(isinstance(action, SetHolds) for action in actions)
 
 
 def test_source_never_resumes_or_pauses_guest_after_commit() -> None:

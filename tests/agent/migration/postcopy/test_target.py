@@ -152,15 +152,6 @@ def test_discard_failure_aborts_attempt_and_destroys_vm() -> None:
     assert DestroyVm(VM) in actions
 
 
-def test_missing_kernel_support_is_reported_and_precopy_continues() -> None:
-    cannot = PagesDiscarded(A, 0, "its kernel cannot.", is_intact=True)
-
-    state, actions = step(Receiving(0), cannot, ORDER, here(), 1.0)
-
-    assert state == Receiving(0)
-    assert actions == (SendToPeer(A, DiscardReply(A, 0, "its kernel cannot.")),)
-
-
 @pytest.mark.parametrize("state", [Prepared(), Received(), PULLING])
 def test_unexpected_pages_discarded_event_is_ignored(state: State) -> None:
     assert step(state, PagesDiscarded(A, 4), ORDER, here(), 1.0) == (state, ())

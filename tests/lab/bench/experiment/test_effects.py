@@ -11,6 +11,7 @@ from lab.bench.experiment.findings import answers, headline
 from lab.bench.experiment.report import draw_plot, gaps, summary
 from lab.bench.experiment.results import write_results
 from lab.bench.experiment.runner import describe_run
+from lab.bench.experiment.runs import as_fallen_back
 from lab.bench.experiment.saved import Saved, read_saved, upgraded
 from lab.common.errors import LabError
 from tests.support.lab.experiment_design import load
@@ -82,11 +83,10 @@ def test_incomplete_record_is_no_evidence_against_a_setting(tmp_path, facts):
     assert not row_of(tmp_path, "policy: post-copy", **facts)["no_effect"]
 
 
-def test_forecast_names_a_post_copy_that_cannot_take_place(tmp_path):
-    (case,) = load(tmp_path, "fixed: {policy: post-copy}").cases
+def test_forecast_names_an_option_that_it_ignores(tmp_path):
+    (case,) = load(tmp_path, "fixed: {policy: post-copy, verify: full}").cases
 
-    assert "policy" in unused_in_forecast(case, "map")
-    assert not unused_in_forecast(case, "kernel")
+    assert list(unused_in_forecast(case)) == ["verify"]
 
 
 def test_migration_beside_its_link_fails_the_run(tmp_path):
@@ -96,7 +96,7 @@ def test_migration_beside_its_link_fails_the_run(tmp_path):
 
 def test_fallback_and_unused_setting_are_in_the_report_and_the_data(tmp_path):
     unused = row_of(tmp_path, "level: 3")
-    fell_back = row_of(tmp_path, "policy: post-copy", fallback="post-copy-unavailable")
+    fell_back = as_fallen_back(row_of(tmp_path, "policy: post-copy"))
     runs = [{"case": "plain", **unused}, {"case": "hit", **fell_back}]
 
     write_results(load(tmp_path, TWO_CASES), runs, tmp_path, predict=False)
