@@ -37,6 +37,8 @@ class Connection:
     - `unacked`: data sent but not yet acknowledged.
     - `unsent`: data queued behind that.
     - `window`: the kernel's `tcp_repair_window` structure.
+    - `is_closing`: the guest has closed it. A FIN follows the data, and is not part of `write_seq`.
+    - `has_peer_closed`: the client's FIN follows `unread`, and is part of `rcv_nxt`.
     """
 
     slot: int
@@ -53,6 +55,12 @@ class Connection:
     unread: bytes = b""
     unacked: bytes = b""
     unsent: bytes = b""
+    is_closing: bool = False
+    has_peer_closed: bool = False
+
+    @property
+    def has_queues(self) -> bool:
+        return bool(self.unread or self.unacked or self.unsent)
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,6 +81,7 @@ def serialize_connections(
         queues = (connection.unread, connection.unacked, connection.unsent)
         host, port = connection.peer
         options = connection.has_sack | connection.has_timestamps << 1
+        options |= connection.is_closing << 2 | connection.has_peer_closed << 3
         head = _HEAD.pack(
             connection.slot,
             connection.port,
@@ -151,6 +160,8 @@ def deserialize_connections(data: bytes) -> SavedConnections:
                     unread=queues[0],
                     unacked=queues[1],
                     unsent=queues[2],
+                    is_closing=bool(options & 4),
+                    has_peer_closed=bool(options & 8),
                 )
             )
     except struct.error:

@@ -4,6 +4,9 @@ The interface is up only while the guest may run, so two nodes never answer at t
 it disappears with the worker. On disconnect, the TCP connections are checkpointed into the VM's
 memory and migrate with it. The worker that resumes the guest restores them from there, unless it
 still has the sockets.
+
+A connection that the guest has closed keeps its socket and its slot until the client has
+acknowledged everything, so that the rest migrates too.
 """
 
 import contextlib
@@ -73,6 +76,12 @@ class Adapter:
         self._frozen: list[Connection] = []
         """The connections as checkpointed at the last disconnect."""
 
+        self._closing: dict[int, None] = {}
+        """The slots that the guest has closed, oldest first."""
+
+        self._restored_half_closed: set[int] = set()
+        """The slots whose client had closed its side before they were restored here."""
+
         self._lost: list[int] = []
         self._free = list(range(CONNECTION_SLOTS - 1, -1, -1))
         self._ready = select.epoll()
@@ -84,11 +93,16 @@ class Adapter:
         """Accept new clients, and yield the slots whose client has sent data or disconnected."""
         while self._lost:
             yield self._lost.pop()
+        readable = []
         for fd, _ in self._ready.poll(0):
-            if fd in self._slots:
-                yield self._slots[fd]
-            elif fd in self._listeners:
+            slot = self._slots.get(fd)
+            if fd in self._listeners:
                 self._accept(self._listeners[fd])
+            elif slot in self._closing:
+                self._finish_closing(slot)
+            elif slot is not None:
+                readable.append(slot)
+        yield from readable
 
     def port(self, slot: int) -> int:
         return self._ports[slot]
@@ -115,9 +129,23 @@ class Adapter:
             return False
 
     def close_slot(self, slot: int) -> None:
-        if slot in self._socks:
-            self._close(slot)
-        self._free.append(slot)
+        """Send the client the end of the stream, after all that `send` has accepted."""
+        if slot not in self._socks:
+            self._free.append(slot)
+            return
+        self._closing[slot] = None
+        sock = self._socks[slot]
+        with contextlib.suppress(OSError):  # the client has reset it
+            sock.shutdown(socket.SHUT_WR)
+        # The socket now stays writable, so each change of its state is an edge.
+        self._ready.modify(sock, select.EPOLLIN | select.EPOLLOUT | select.EPOLLET)
+
+    def _finish_closing(self, slot: int) -> None:
+        """Discard the client's input, and free the slot if it has acknowledged the end."""
+        while self.recv(slot, QUEUE_BYTES):  # or closing the socket would reset the connection
+            pass
+        if not tcp_repair.is_sending(self._socks[slot]):
+            self._drop(slot)
 
     def recv_datagram(self) -> tuple[bytes, tuple[str, int]] | None:
         if self._datagrams is None:
@@ -132,16 +160,13 @@ class Adapter:
         with contextlib.suppress(OSError):  # delivery is best effort
             self._datagrams.sendto(data, peer)
 
-    def _close(self, slot: int) -> None:
-        sock = self._socks.pop(slot)
-        del self._slots[sock.fileno()]
-        sock.close()
-
     def _accept(self, listener: socket.socket) -> None:
         port = listener.getsockname()[1]
         with contextlib.suppress(OSError):  # the backlog is empty, or the client has gone
             while True:
                 sock, _ = listener.accept()
+                if self._closing and not self._free:  # the kernel goes on sending, on this node
+                    self._drop(next(iter(self._closing)))
                 if self._free:
                     sock.setblocking(False)
                     self._register(sock, self._free.pop(), port)
@@ -188,11 +213,11 @@ class Adapter:
 
     def connect(self, stored: Callable[[], bytes], lease_left_s: float) -> None:
         """Bring the interface up, and resume the local connections or else the `stored` ones."""
-        unsent = []
         self._renewed_at = 0.0
         self.renew(lease_left_s)
-        if not self._listeners:
-            unsent = self._restore(deserialize_connections(stored()))
+        is_restored = not self._listeners
+        if is_restored:
+            self._restore(deserialize_connections(stored()))
             self._listen()
         self._bring_up()
         self._announce()
@@ -201,9 +226,19 @@ class Adapter:
             tcp_repair.thaw(
                 self._socks[connection.slot], probe=bool(connection.unacked or connection.unsent)
             )
-        for slot, data in unsent:
-            if not self.send(slot, data):
-                self._drop(slot)
+        for connection in self._frozen if is_restored else ():
+            self._send_rest(connection)
+
+    def _send_rest(self, connection: Connection) -> None:
+        """Queue what a restored connection had yet to send, and limit its buffers again."""
+        slot = connection.slot
+        if connection.unsent and not self.send(slot, connection.unsent):
+            self._drop(slot)
+            return
+        if connection.has_queues:
+            _limit_buffers(self._socks[slot])
+        if connection.is_closing:
+            self.close_slot(slot)
 
     def renew(self, lease_left_s: float) -> None:
         """Renew the address for the remaining lease time.
@@ -257,7 +292,9 @@ class Adapter:
         sock = self._socks[slot]
         tcp_repair.freeze(sock)
         segments = tcp_repair.segments_received(sock)
-        connection = tcp_repair.checkpoint(sock, slot, self._ports[slot])
+        connection = tcp_repair.checkpoint(
+            sock, slot, self._ports[slot], had_peer_closed=slot in self._restored_half_closed
+        )
         self._send_window_update(connection, is_open=False)
         return segments, connection
 
@@ -272,9 +309,16 @@ class Adapter:
             self._raw.sendto(packet, (socket.inet_ntoa(connection.peer[0]), 0))
 
     def _drop(self, slot: int) -> None:
-        """Close a connection. The guest sees the disconnect in its next step."""
-        self._close(slot)
-        self._lost.append(slot)
+        """Close a connection. Unless the guest has closed it, it sees that in its next step."""
+        sock = self._socks.pop(slot)
+        del self._slots[sock.fileno()]
+        sock.close()
+        self._restored_half_closed.discard(slot)
+        if slot in self._closing:
+            del self._closing[slot]
+            self._free.append(slot)
+        else:
+            self._lost.append(slot)
 
     def _bring_up(self) -> None:
         assert self._netlink is not None, "the interface was not created"
@@ -303,8 +347,8 @@ class Adapter:
         self._datagrams.bind((str(self._address), ECHO_PORT))
         self._ready.register(self._datagrams, select.EPOLLIN)
 
-    def _restore(self, stored: SavedConnections) -> list[tuple[int, bytes]]:
-        """Recreate the connections, frozen, and return their unsent data.
+    def _restore(self, stored: SavedConnections) -> None:
+        """Recreate the connections, frozen. Those with queued data get larger buffers for now.
 
         A connection that the kernel rejects is dropped without affecting the others.
         """
@@ -313,22 +357,18 @@ class Adapter:
         self._lost = list(stored.gone)
         for connection in stored.connections:
             sock = socket.socket(type=socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
-            has_queues = bool(connection.unread or connection.unacked)
             try:
-                _limit_buffers(sock, QUEUE_BYTES * (4 if has_queues else 1))  # they may grow here
+                _limit_buffers(sock, QUEUE_BYTES * (4 if connection.has_queues else 1))
                 tcp_repair.freeze(sock)
                 tcp_repair.restore(sock, connection, str(self._address))
-                if has_queues:
-                    _limit_buffers(sock)
             except OSError:
                 sock.close()
                 self._lost.append(connection.slot)
             else:
                 self._register(sock, connection.slot, connection.port)
                 self._frozen.append(connection)
-        return [
-            (connection.slot, connection.unsent) for connection in self._frozen if connection.unsent
-        ]
+                if connection.has_peer_closed:
+                    self._restored_half_closed.add(connection.slot)
 
     def _announce(self) -> None:
         """Send a gratuitous ARP, so that switches and neighbours learn the new location."""

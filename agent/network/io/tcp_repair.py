@@ -2,6 +2,9 @@
 
 A socket in repair mode sends nothing, even when closed. The caller must keep packets from arriving
 in the meantime, because the kernel answers one for an unknown connection with a reset.
+
+The kernel restores a connection only as established. A FIN of the peer is then just a used sequence
+number, and `shutdown` ends the input in its place. The socket's own FIN is sent again.
 """
 
 import fcntl
@@ -18,7 +21,10 @@ _SEGMENT, _SCALES, _SACK, _OPT_TIMESTAMPS = 2, 3, 4, 8
 _UNSENT = 0x894B  # SIOCOUTQNSD
 _HAS_TIMESTAMPS, _HAS_SACK = 1, 2
 _WINDOW_BYTES = 20
-_ESTABLISHED = 1
+_ESTABLISHED, _FIN_WAIT1, _CLOSE_WAIT, _LAST_ACK, _CLOSING = 1, 4, 8, 9, 11
+_AWAITING_ACK_OF_FIN = (_FIN_WAIT1, _LAST_ACK, _CLOSING)
+_AFTER_PEERS_FIN = (_CLOSE_WAIT, _LAST_ACK, _CLOSING)
+_SENDING = (_ESTABLISHED, _CLOSE_WAIT, *_AWAITING_ACK_OF_FIN)
 _SEGMENTS_IN = slice(140, 144)
 """The offset of `tcpi_segs_in` in TCP_INFO."""
 
@@ -36,28 +42,38 @@ def thaw(sock: socket.socket, *, probe: bool) -> None:
 
 
 def segments_received(sock: socket.socket) -> int | None:
-    """Return the number of segments received, or None unless the connection is established.
+    """Return the number of segments received, or None if the connection can deliver nothing more.
 
-    Half-closed connections are not migrated. The state of a frozen connection changes only when
-    this count does.
+    The state of a frozen connection changes only when this count does.
     """
     info = sock.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _SEGMENTS_IN.stop)
-    return int.from_bytes(info[_SEGMENTS_IN], sys.byteorder) if info[0] == _ESTABLISHED else None
+    return int.from_bytes(info[_SEGMENTS_IN], sys.byteorder) if info[0] in _SENDING else None
+
+
+def is_sending(sock: socket.socket) -> bool:
+    """Return False once the peer has acknowledged the socket's FIN, or has reset the connection."""
+    return segments_received(sock) is not None
 
 
 def unread_bytes(sock: socket.socket) -> int:
     return _count(sock, termios.FIONREAD)
 
 
-def checkpoint(sock: socket.socket, slot: int, port: int) -> Connection:
-    """Read the kernel state of a frozen connection without changing it."""
+def checkpoint(sock: socket.socket, slot: int, port: int, *, had_peer_closed: bool) -> Connection:
+    """Read the kernel state of a frozen connection without changing it.
+
+    `had_peer_closed`: it was restored after the peer's FIN, of which this kernel does not know.
+    """
     info = sock.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 8)
     host, peer_port = sock.getpeername()
     _set(sock, _QUEUE, _RECEIVED)
     rcv_nxt, unread = _get(sock, _SEQUENCE), _peek(sock, unread_bytes(sock))
     _set(sock, _QUEUE, _SENT)
-    write_seq, send_queue = _get(sock, _SEQUENCE), _peek(sock, _count(sock, termios.TIOCOUTQ))
-    sent = len(send_queue) - _count(sock, _UNSENT) if send_queue else 0
+    is_closing = info[0] in _AWAITING_ACK_OF_FIN
+    fin = int(is_closing)  # the kernel counts it as a byte of the queue
+    write_seq = _get(sock, _SEQUENCE) - fin & _MASK
+    send_queue = _peek(sock, max(0, _count(sock, termios.TIOCOUTQ) - fin))
+    sent = len(send_queue) - max(0, _count(sock, _UNSENT) - fin) if send_queue else 0
     return Connection(
         slot=slot,
         port=port,
@@ -73,11 +89,13 @@ def checkpoint(sock: socket.socket, slot: int, port: int) -> Connection:
         unread=unread,
         unacked=send_queue[:sent],
         unsent=send_queue[sent:],
+        is_closing=is_closing,
+        has_peer_closed=had_peer_closed or info[0] in _AFTER_PEERS_FIN,
     )
 
 
 def restore(sock: socket.socket, connection: Connection, address: str) -> None:
-    """Restore a connection into a new, frozen socket. Send its unsent data after `thaw`."""
+    """Restore a connection into a new, frozen socket. Send its unsent data and FIN after `thaw`."""
     host, port = socket.inet_ntoa(connection.peer[0]), connection.peer[1]
     _set(sock, _QUEUE, _RECEIVED)
     _set(sock, _SEQUENCE, connection.rcv_nxt - len(connection.unread))
@@ -104,6 +122,8 @@ def restore(sock: socket.socket, connection: Connection, address: str) -> None:
         while data:
             data = data[sock.send(data) :]
     sock.setsockopt(socket.IPPROTO_TCP, _WINDOW, connection.window)
+    if connection.has_peer_closed:
+        sock.shutdown(socket.SHUT_RD)
 
 
 def _peek(sock: socket.socket, count: int) -> bytes:

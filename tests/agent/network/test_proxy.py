@@ -7,8 +7,9 @@ from hypothesis import strategies as st
 
 from agent.network.proxy import ProxiedClients
 from agent.network.tcp_state import CONNECTION_SLOTS, ECHO_PORT, HTTP_PORT, ConnectionStateError
+from lab.net.relay.ports import Port
 from protocol.errors import BadFrame
-from protocol.messages import ClientOffset, TunnelData, TunnelResumed
+from protocol.messages import ClientOffset, TunnelData, TunnelOpen, TunnelResumed
 from protocol.proxy_stream import make_client_id
 
 ROOM_BYTES = 1 << 20
@@ -38,6 +39,40 @@ def test_unacknowledged_output_and_slots_survive_migration() -> None:
     there.on_segment(TunnelData(ONE, 0, 0, b"again"))
     assert list(there.readable_slots()) == [first]
     assert (there.port(first), there.port(second)) == (ECHO_PORT, HTTP_PORT)
+
+
+def moved(clients: ProxiedClients, port: Port) -> ProxiedClients:
+    """Migrate, and lose all that is on its way through the tunnel."""
+    list(clients.outgoing())
+    port.unplug()
+    clients = ProxiedClients(clients.serialize(ROOM_BYTES))
+    answer, lost = port.plug(TunnelOpen("10.0.1.254", 1, 10.0, clients.on_tunnel_open()))
+    assert not lost
+    clients.on_resumed(answer)
+    for message in port.pending_messages():
+        clients.on_segment(message)
+    return clients
+
+
+@pytest.mark.parametrize("is_half_closed", [False, True])
+def test_reply_before_a_close_survives_two_migrations(is_half_closed: bool) -> None:
+    port = Port()
+    end = port.ends[port.add_client(HTTP_PORT)]
+    end.write(b"request")
+    if is_half_closed:
+        end.write_eof()
+    clients = moved(moved(ProxiedClients(), port), port)
+    (slot,) = clients.readable_slots()
+    assert clients.recv(slot, 100) == b"request"
+    assert clients.recv(slot, 100) == (b"" if is_half_closed else None)
+    assert clients.send(slot, b"reply")
+    clients.close_slot(slot)
+
+    for message in moved(moved(clients, port), port).outgoing():
+        port.on_message(message)
+
+    assert end.read(100) == b"reply"
+    assert end.read(100) == b""
 
 
 def test_client_unknown_to_relay_after_migration_reads_eof() -> None:

@@ -37,6 +37,8 @@ CONNECTIONS = st.lists(
         unread=st.binary(max_size=50),
         unacked=st.binary(max_size=50),
         unsent=st.binary(max_size=50),
+        is_closing=st.booleans(),
+        has_peer_closed=st.booleans(),
     ),
     unique_by=lambda saved: saved.slot,
     max_size=8,

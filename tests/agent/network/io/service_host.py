@@ -1,7 +1,8 @@
 """Hosts a service guest: `python -m tests.agent.network.io.service_host MEMORY_FD ADDRESS`.
 
 It creates the adapter, reports that, and then reads commands: `in` runs the guest, `out` pauses
-it, and `idle` keeps it connected without running it, as throttling does.
+it, and `idle` keeps it connected without running it, as throttling does. `connect` connects
+it without running it.
 """
 
 import os
@@ -15,6 +16,7 @@ from protocol.names import Workload
 
 MEMORY_BYTES = 4 << 20
 LEASE_S = 2.0
+WAIT_S = 60.0
 
 
 def main(memory_fd: int, address: str) -> None:
@@ -31,6 +33,9 @@ def main(memory_fd: int, address: str) -> None:
                 adapter.renew(LEASE_S)
                 if not guest.step(100):
                     select.select([0, adapter.fd], [], [], 0.1)
+        elif order == b"connect\n":
+            adapter.connect(pages.load, WAIT_S)
+            print("connect", flush=True)
         elif order == b"idle\n":
             print("idle", flush=True)
         else:

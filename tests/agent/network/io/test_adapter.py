@@ -27,6 +27,7 @@ from lab.topology.topology import parse_topology
 from protocol.names import VmName, Workload
 from tests.agent.network.io.service_host import MEMORY_BYTES
 from tests.live.wires import made, needs_rights
+from tests.support.polling import wait_for
 
 pytestmark = needs_rights
 ADDRESS, PORT = "10.0.1.254", 7
@@ -279,3 +280,100 @@ def test_connection_reset_just_before_the_pause_is_dropped_alone(wire, memory) -
 
             stays.send(b"again\n")
             stays.check()
+
+
+REQUESTS = 200
+GET = b"GET / HTTP/1.1\r\nHost: a\r\n\r\n"
+LAST_GET = b"GET / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n"
+
+
+def slow_client(layout: Layout) -> socket.socket:
+    """Connect to the HTTP port with a window that takes only a few replies."""
+    client(layout).sock.close()
+    sock = run_in_namespace(layout.namespaces["clients"], socket.socket)
+    sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 2048)
+    sock.settimeout(WAIT_TIMEOUT_S)
+    sock.connect((ADDRESS, 80))
+    return sock
+
+
+def wait_for_answers(memory: VmMemory, count: int) -> None:
+    guest = Service(Workload("service"), memory.array, None)
+    wait_for(lambda: guest.steps, lambda steps: steps >= count, WAIT_TIMEOUT_S)
+
+
+def move(source: Host, target: Host) -> None:
+    source.order("out")
+    source.end()
+    target.order("in")
+
+
+def count_replies(sock: socket.socket) -> int:
+    """Read to the end of the stream. A reset raises."""
+    return b"".join(iter(lambda: sock.recv(1 << 16), b"")).count(b"HTTP/1.1 200")
+
+
+@pytest.mark.parametrize("closer", ["guest", "client", "both", "guest, and the client goes on"])
+def test_replies_before_a_close_survive_two_moves(wire, memory, closer) -> None:
+    with host(wire, "n1", memory) as first, host(wire, "n2", memory) as second:
+        first.order("in")
+        with slow_client(wire) as sock:
+            sock.sendall(GET * (REQUESTS - 1) + (GET if closer == "client" else LAST_GET))
+            if closer in ("client", "both"):
+                sock.shutdown(socket.SHUT_WR)
+            wait_for_answers(memory, REQUESTS)
+
+            move(first, second)
+            if closer.endswith("goes on"):
+                sock.sendall(GET)
+            with host(wire, "n1", memory) as third:
+                move(second, third)
+
+                assert count_replies(sock) == REQUESTS
+
+
+def test_requests_before_a_half_close_are_answered_after_two_moves(wire, memory) -> None:
+    with host(wire, "n1", memory) as first, host(wire, "n2", memory) as second:
+        first.order("in")
+        with slow_client(wire) as sock:
+            first.order("idle")
+            sock.sendall(GET * REQUESTS)
+            sock.shutdown(socket.SHUT_WR)
+            client(wire).sock.close()  # once this has connected, the FIN has arrived
+
+            first.order("out")
+            first.end()
+            second.order("connect")
+            with host(wire, "n1", memory) as third:
+                move(second, third)
+
+                assert count_replies(sock) == REQUESTS
+
+
+def test_replies_before_a_close_survive_a_pause(wire, memory) -> None:
+    with host(wire, "n1", memory) as first:
+        first.order("in")
+        with slow_client(wire) as sock:
+            sock.sendall(GET * (REQUESTS - 1) + LAST_GET)
+            wait_for_answers(memory, REQUESTS)
+
+            first.order("out")
+            first.order("in")
+
+            assert count_replies(sock) == REQUESTS
+
+
+def test_closed_connections_free_their_sockets(wire, memory) -> None:
+    with host(wire, "n1", memory) as first:
+        first.order("in")
+        descriptors = Path(f"/proc/{first.process.pid}/fd")
+        before = len(list(descriptors.iterdir()))
+        with slow_client(wire) as reads, slow_client(wire) as resets:
+            for sock in (reads, resets):
+                sock.sendall(GET * (REQUESTS - 1) + LAST_GET)
+            wait_for_answers(memory, 2 * REQUESTS)
+
+            assert count_replies(reads) == REQUESTS
+            resets.close()
+
+            wait_for(lambda: len(list(descriptors.iterdir())), lambda count: count == before)
