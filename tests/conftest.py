@@ -49,8 +49,8 @@ def folders(item: pytest.Item) -> set[str]:
 def pytest_asyncio_loop_factories(
     config: pytest.Config, item: pytest.Item
 ) -> Mapping[str, Callable[[], asyncio.AbstractEventLoop]]:
-    """Use the production loop for tests in live/ and io/, and virtual time for the rest."""
-    if {"live", "io"} & folders(item):
+    """Use the production loop for live tests and those in io/, and virtual time for the rest."""
+    if {"live", "io"} & folders(item) or item.get_closest_marker("live"):
         return {"uvloop": uvloop.new_event_loop}
     return {"virtual": VirtualTimeLoop}
 

@@ -11,6 +11,7 @@ from pathlib import Path
 
 from protocol.io.log_rotation import LogRotation
 
+THREAD_NAME = "program-log"
 CHUNK_BYTES = 1 << 16
 STDERR_FD = 2
 """Not `sys.stderr`, which another thread may replace and close."""
@@ -21,7 +22,7 @@ def copy_output(path: Path) -> Iterator[int]:
     """Yield a descriptor for a child to inherit. It is copied until all writers have closed it."""
     reader, writer = os.pipe()
     _append(path, b"")
-    threading.Thread(target=_copy, args=(reader, path), daemon=True).start()
+    threading.Thread(target=_copy, args=(reader, path), name=THREAD_NAME, daemon=True).start()
     try:
         yield writer
     finally:

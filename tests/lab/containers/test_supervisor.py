@@ -5,6 +5,7 @@ import contextlib
 import signal
 import socket
 import sys
+import threading
 from collections import defaultdict
 from dataclasses import replace
 
@@ -12,6 +13,7 @@ import pytest
 
 from lab.common.errors import LabError
 from lab.common.polling import until
+from lab.containers import program_log
 from lab.containers.addressing import build_layout
 from lab.containers.record import empty_record, with_programs
 from lab.containers.shared_folder import (
@@ -61,6 +63,9 @@ async def record(tmp_path):
     with contextlib.suppress(asyncio.CancelledError):
         await task
     assert not read_record(tmp_path).is_running()
+    for thread in threading.enumerate():
+        if thread.name == program_log.THREAD_NAME:  # it closes its pipe after the program's exit
+            thread.join()
 
 
 async def test_program_is_started_again_only_after_it_has_exited(record):

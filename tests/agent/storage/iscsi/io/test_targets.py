@@ -339,17 +339,26 @@ async def test_second_login_with_same_isid_ends_first_session(begun: Begun) -> N
         await second.logout()
 
 
+def with_unknown_operation_code(data):
+    """Turn a WRITE SAME from block 1 into a command that no target implements.
+
+    The pattern includes the block number. A shorter one also matches a header's counters, or
+    the random ISID of a login, if they end in the operation code.
+    """
+    start = write_same_cdb(1, 1)[:10]
+    return data.replace(start, b"\xd3" + start[1:])
+
+
 @pytest.mark.parametrize("has_write_same", [True, False])
 async def test_exactly_the_range_is_zeroed_with_or_without_write_same(begun, has_write_same):
     relay = Relay()
     blocks = 9000  # more than one command takes
-    if not has_write_same:  # the target gets an operation code that it does not implement
-        start = write_same_cdb(0, 1)[:8]
-        relay.rewrite = lambda data: data.replace(start, b"\xd3" + start[1:])
     async with begun(through=relay) as (luns,):
         lun = only(luns)
         await lun.write(0, [b"o" * 512 * (blocks + 2)])
         relay.sent_bytes = 0
+        if not has_write_same:
+            relay.rewrite = with_unknown_operation_code
 
         await lun.write_zeros(1, blocks)
 
