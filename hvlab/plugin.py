@@ -24,6 +24,8 @@ if TYPE_CHECKING:
 
 __tracebackhide__ = is_expected
 
+IS_RUNNING = pytest.StashKey[bool]()
+
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.getgroup("hvlab").addoption(
@@ -95,6 +97,7 @@ def pytest_runtest_teardown(item: pytest.Item) -> None:
 @hook_wrapper
 def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
     """Fail a test that passed despite a violation, an unfired fault or a call never awaited."""
+    item.stash[IS_RUNNING] = True
     try:
         yield
     except Exception as failure:
@@ -103,6 +106,8 @@ def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
 
             add_violations(item, failure)
         raise
+    finally:
+        item.stash[IS_RUNNING] = False
     if _may_have_labs():
         from hvlab._plugin.verdicts import conclude
 
@@ -116,9 +121,12 @@ def pytest_runtest_makereport(
     """Add what happened in a failed test's labs to the report, and save their logs."""
     report = yield
     if _may_have_labs():
-        from hvlab._plugin.verdicts import extend_report
+        from hvlab._plugin.verdicts import attach_logs, extend_report
 
-        extend_report(item, report)
+        if not item.stash.get(IS_RUNNING, False):
+            extend_report(item, report)
+        elif report.failed:  # a subtest: the test goes on, and so does its check
+            attach_logs(item, report)
     return report
 
 

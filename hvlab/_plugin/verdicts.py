@@ -49,7 +49,7 @@ def conclude(item: pytest.Item) -> None:
 
 def extend_report(item: pytest.Item, report: pytest.TestReport) -> None:
     labs = labs_of(item)
-    labs_with_logs = [lab for lab in labs if not lab._is_connected and lab.logs.is_dir()]
+    labs_with_logs = _with_logs(labs)
     if not report.passed and report.when != "teardown":
         _end_checks(labs, report)
     for lab in labs_with_logs:
@@ -62,13 +62,24 @@ def extend_report(item: pytest.Item, report: pytest.TestReport) -> None:
         for lab in (*labs, *fixture_values(item)):
             lab._unawaited.forget()  # or the next test of a shared lab would be blamed
     if report.failed:
-        item.stash[FAILED] = True
-        for lab in labs:
-            if lab._is_connected or lab in labs_with_logs:
-                report.sections.extend(sections(lab))
-        for lab in labs_with_logs:
-            saved = _save_logs(lab, new_folder(item.config, lab.name))
-            report.sections.append((f"logs of {lab.name}", f"saved in {saved}"))
+        attach_logs(item, report)
+
+
+def attach_logs(item: pytest.Item, report: pytest.TestReport) -> None:
+    """Add what happened in the labs to the report of a failed test or subtest."""
+    item.stash[FAILED] = True
+    labs = labs_of(item)
+    labs_with_logs = _with_logs(labs)
+    for lab in labs:
+        if lab._is_connected or lab in labs_with_logs:
+            report.sections.extend(sections(lab))
+    for lab in labs_with_logs:
+        saved = _save_logs(lab, new_folder(item.config, lab.name))
+        report.sections.append((f"logs of {lab.name}", f"saved in {saved}"))
+
+
+def _with_logs(labs: list[Lab]) -> list[Lab]:
+    return [lab for lab in labs if not lab._is_connected and lab.logs.is_dir()]
 
 
 def _end_checks(labs: list[Lab], report: pytest.TestReport) -> None:

@@ -17,7 +17,7 @@ needs_old_pytest = pytest.mark.needs_package(
     "" if (DEBIAN_PACKAGES / "pytest").is_dir() else "install the Debian package python3-pytest"
 )
 
-TESTS = """
+SHARED_LAB = """
 import asyncio
 import json
 from pathlib import Path
@@ -48,8 +48,9 @@ def violate(lab):
         memory.seek(4 << 20)
         memory.write(b"x" * (1 << 20))
     asyncio.run(lab.migrate("db", to="node2"))
+"""
 
-
+TESTS = """
 def test_passes_with_a_violation(shared):
     violate(shared)
 
@@ -77,11 +78,39 @@ def test_is_unrelated():
 """
 
 
+SUBTESTS = """
+@pytest.mark.parametrize("end", ["skip", "xfail", "fail"])
+def test_violation_after_a_subtest(shared, subtests, end):
+    with subtests.test("first part"):
+        getattr(pytest, end)("on purpose")
+    violate(shared)
+"""
+
+
+def run_pytest(folder, tests, python=sys.executable, **settings):
+    (folder / "test_it.py").write_text(SHARED_LAB + tests)
+    settings |= {"HVLAB_HOME": str(folder / "home"), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+    return subprocess.run(
+        [python, "-m", "pytest", "-p", "hvlab.plugin", "-rA", "--basetemp=saved", "test_it.py"],
+        cwd=folder,
+        env={**os.environ, **settings},
+        capture_output=True,
+        text=True,
+        check=False,
+    ).stdout
+
+
+def test_check_goes_on_after_a_subtest_of_any_outcome(tmp_path):
+    report = run_pytest(tmp_path, SUBTESTS, COLUMNS="200")
+
+    violated = re.findall(r"^FAILED test_it.py::(\S+) - .*Violated: I5", report, re.MULTILINE)
+    assert len(set(violated)) == 3, report
+
+
 @pytest.mark.parametrize(
     "is_oldest", [False, pytest.param(True, marks=needs_old_pytest)], ids=["current", "oldest"]
 )
 def test_each_test_gets_its_own_reset_and_verdict(tmp_path, is_oldest):
-    (tmp_path / "test_it.py").write_text(TESTS)
     overlay = tmp_path / "overlay"
     overlay.mkdir()
     python = sys.executable
@@ -89,20 +118,8 @@ def test_each_test_gets_its_own_reset_and_verdict(tmp_path, is_oldest):
         for package in ("pytest", "_pytest", "pluggy"):
             (overlay / package).symlink_to(DEBIAN_PACKAGES / package)
         python = ROOT / ".venv/bin/python"  # the system's version, which that pytest supports
-    settings = {
-        "HVLAB_HOME": str(tmp_path / "home"),
-        "PYTHONPATH": str(overlay),
-        "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1",
-    }
 
-    report = subprocess.run(
-        [python, "-m", "pytest", "-p", "hvlab.plugin", "-rA", "--basetemp=saved", "test_it.py"],
-        cwd=tmp_path,
-        env={**os.environ, **settings},
-        capture_output=True,
-        text=True,
-        check=False,
-    ).stdout
+    report = run_pytest(tmp_path, TESTS, python, PYTHONPATH=str(overlay))
 
     outcomes = re.findall(r"^(PASSED|FAILED|ERROR) test_it.py::test_(\w+)", report, re.MULTILINE)
     assert {name: outcome for outcome, name in outcomes} == {
