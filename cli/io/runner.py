@@ -2,6 +2,7 @@
 
 import errno
 import functools
+import io
 import json
 import os
 import re
@@ -10,6 +11,7 @@ import threading
 import traceback
 from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
+from typing import TextIO
 
 import rich.console
 import typer
@@ -262,4 +264,23 @@ def _report_error(
 
 def main(program: Program, desk: LiveRunner, known: tuple[type[Exception], ...]) -> None:
     """Run the program on `sys.argv` and exit with its code."""
+    sys.stdout = _buffered(sys.stdout)
+    sys.stderr = _buffered(sys.stderr)
     sys.exit(invoke(program, sys.argv[1:], desk, known))
+
+
+def _buffered(stream: TextIO) -> TextIO:
+    """Give a standard stream the buffer that PYTHONUNBUFFERED takes away, flushed at each line.
+
+    Without one, Python drops the rest of a write that a signal has cut short.
+    """
+    if not isinstance(getattr(stream, "buffer", None), io.FileIO):  # a closed stream is None
+        return stream
+    return os.fdopen(
+        stream.fileno(),
+        "w",
+        buffering=1,
+        encoding=stream.encoding,
+        errors=stream.errors,
+        closefd=False,
+    )

@@ -23,6 +23,7 @@ __tracebackhide__ = is_expected
 HVLAB = (sys.executable, "-m", "lab")
 BATCH = (*HVLAB, "batch", "--json")
 WARNING_PREFIX = "warning: "
+REPLY_START = '{"exit": '
 
 T = TypeVar("T")
 
@@ -182,6 +183,9 @@ def _send_command(process: PipedChild, command: str) -> tuple[int, Any]:
                 case {"exit": int(code), "answer": answer}:
                     return code, answer
         except ValueError:
+            if REPLY_START in line:  # no other reply will come
+                problem = f"the reply to `hvlab {command}` is broken after {len(line)} characters"
+                raise Inconclusive(f"{problem}: the command may have taken effect") from None
             last_output = line.strip() or last_output  # a warning, or the last line of a traceback
             if line.startswith(WARNING_PREFIX):
                 warn(WARNING, last_output.removeprefix(WARNING_PREFIX))

@@ -36,6 +36,12 @@ def test_reply_is_found_after_warning_lines() -> None:
         assert command.ask("events") == []
 
 
+@pytest.mark.parametrize("reply", ['{"exit": 0, "answer": [1, ', 'text{"exit": 0, "answer": 1}'])
+def test_broken_reply_is_an_error_instead_of_a_wait(reply):
+    with batch(printing(reply)) as command, pytest.raises(Inconclusive, match="vm list"):
+        command.ask("vm", "list")
+
+
 @pytest.mark.parametrize(
     ("code", "kind", "definite"),
     [(1, Refused, True), (2, Refused, True), (3, Unreachable, True), (4, Inconclusive, False)],
