@@ -3,8 +3,10 @@
 There is no prompt without a terminal or with --json, so scripts must pass the flag.
 """
 
+from collections.abc import Callable
+
 from cli.command import Prompter
-from cli.errors import UsageError
+from cli.errors import DeletionNotConfirmed, UsageError
 
 QUORUM_PHRASE = "no other node runs"
 
@@ -18,6 +20,19 @@ def confirm(prompter: Prompter, yes: bool, consequence: str, name: str) -> None:
         raise UsageError(f"{consequence} Pass --yes to confirm")
     if answer != name:
         raise UsageError(f"nothing was done: expected {name!r}, got {answer!r}")
+
+
+def confirm_deletion(prompt: Callable[[str], str | None], data: str, how_to_keep: str) -> None:
+    """Raise DeletionNotConfirmed unless the user agrees to lose `data`. No answer means no.
+
+    This is the rule for every command that deletes data which the user has not named.
+    """
+    answer = prompt(f"This deletes {data}. Continue? [y/N]")
+    if (answer or "").lower() not in ("y", "yes"):
+        raise DeletionNotConfirmed(
+            f"nothing was done, because this would delete {data}: "
+            f"pass --yes to delete it, or {how_to_keep}"
+        )
 
 
 SPLIT_BRAIN_WARNING = (

@@ -34,6 +34,7 @@ __all__ = [
     "EXIT_USAGE",
     "BadRequest",
     "CliError",
+    "DeletionNotConfirmed",
     "DiskFull",
     "Inconclusive",
     "InternalError",
@@ -53,6 +54,10 @@ class UsageError(CliError):
 
     exit_code = EXIT_USAGE
     code = "bad-words"
+
+
+class DeletionNotConfirmed(UsageError):
+    code = "deletion-not-confirmed"
 
 
 class NoLinuxImage(CliError):

@@ -281,7 +281,7 @@ class Lab(LabVms, LabFaults, LabGuests, LabScripts):
             self._command.end()
             return
         with contextlib.suppress(LabError):  # it never started, or stops with the command
-            self._command.ask("down", "--name", self.name)
+            self._command.ask("down", "--yes", "--name", self.name)
 
     async def reset_between_tests(self, *, real_time: bool = False) -> None:
         """Have pytest start each later test of this lab from the present state of its VMs.

@@ -89,7 +89,7 @@ def _plain_run_s(folder: Path) -> float:
     try:
         return up.seconds + _run(folder, "shell", "-File", "drain.ps1").seconds
     finally:
-        _run(folder, "down")
+        _run(folder, "down", "--yes")
 
 
 def run_benchmark(options: Options) -> PartResult:

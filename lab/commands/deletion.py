@@ -1,19 +1,17 @@
-"""The question that `hvlab down` asks before it deletes data."""
+"""Finds the user's data in a lab that is about to be deleted."""
 
 import errno
 import os
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from pathlib import Path, PurePosixPath
 
 from agent.storage.csvfs.extents import BLOCK_BYTES
 from agent.storage.csvfs.layout import HEAD_BLOCKS
 from agent.storage.errors import NotMountable
 from agent.storage.witness_signature import is_witness
-from cli.errors import UsageError
-from cli.io.runner import prompt_terminal
 from lab.net.fabric.layout import COMPOSE
-from lab.process.home import LabRecord
+from lab.process.home import find_record
 from lab.verify.recording.images import ImageFile, Piece, disk_pieces, files_in, files_on
 from protocol.names import VmName
 from protocol.vm_files import configuration_path, recorded_parent
@@ -22,39 +20,20 @@ SEARCH_TIMEOUT_S = 3.0
 CHUNK_BYTES = 1 << 20
 
 
-def is_typed_at_terminal() -> bool:
-    """Return whether an interactive shell has started this process.
+def describe_data(folder: Path) -> str:
+    """Return what deleting a lab would lose, or "" if it is known to have no data.
 
-    A script has its caller's terminal too. But only a shell with job control makes each command
-    the leader of the terminal's foreground group. Under `ssh -t`, a command leads its session.
+    The lab may be running or stopped.
     """
-    pid = os.getpid()
-    try:
-        return os.getsid(0) != pid and all(os.tcgetpgrp(stream) == pid for stream in (0, 1, 2))
-    except OSError:  # not a terminal
-        return False
-
-
-def confirm_deletion(records: Sequence[LabRecord]) -> None:
-    """Raise UsageError if the labs have data, and the user wants to keep it."""
-    losses = [loss for record in records if (loss := _describe_data(record))]
-    if not losses:
-        return
-    question = f"This deletes {' and '.join(losses)}. Continue? [y/N]"
-    if (prompt_terminal(question) or "").lower() not in ("y", "yes"):
-        raise UsageError("nothing was done: to stop a lab and keep its data, add --keep")
-
-
-def _describe_data(record: LabRecord) -> str:
-    """Return "" only if the lab is known to have none. It may be running or stopped."""
-    unknown = f"the disks of lab {record.name}, which may have data"
-    if record.fabric == COMPOSE:
+    unknown = f"the disks of lab {folder.name}, which may have data"
+    record = find_record(folder)
+    if record is not None and record.fabric == COMPOSE:
         return unknown
     try:
-        example = next(_find_data(record.state_dir, time.monotonic() + SEARCH_TIMEOUT_S), None)
+        example = next(_find_data(folder, time.monotonic() + SEARCH_TIMEOUT_S), None)
     except Exception:  # a timeout, or files that are damaged or change while they are read
         return unknown
-    return "" if example is None else f"the data of lab {record.name}, such as {example!r}"
+    return "" if example is None else f"the data of lab {folder.name}, such as {example!r}"
 
 
 def _find_data(folder: Path, deadline: float) -> Iterator[str]:

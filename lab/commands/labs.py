@@ -9,16 +9,17 @@ import json
 import os
 import subprocess
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from subprocess import PIPE
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from cli.confirmation import confirm_deletion
 from cli.docker_commands import NeedsEngine, compose_command, compose_project
 from cli.errors import UsageError
-from cli.io.runner import LiveRunner, run
+from cli.io.runner import LiveRunner, prompt_terminal, run
 from cli.io.terminal import Terminal
 from cli.session import Json, examples
 from hvlab._packaging.paths import child_environment
@@ -244,6 +245,9 @@ PersonalityOption = Annotated[
         "their own keep it. Default: as in the topology, else 2008r2.",
     ),
 ]
+Yes = Annotated[
+    bool, typer.Option("--yes", help="Delete the lab's data without asking. Scripts need it.")
+]
 StrictOption = Annotated[
     bool,
     typer.Option(
@@ -308,6 +312,7 @@ def up(
             "--fresh", help="Delete an existing lab of this name, with its VMs and disks, first."
         ),
     ] = False,
+    yes: Yes = False,
     console: Annotated[
         bool,
         typer.Option("--console", help="Also start the web console. It ends with the lab."),
@@ -355,6 +360,9 @@ def up(
 
         is_joined = previous is not None and not fresh and is_in_other_namespace(previous)
         check_can_start(is_rootless=rootless or is_joined)
+    if fresh and not yes and home().folder(spec.name).exists():
+        how_to_keep = "leave out --fresh to resume the lab, as after down --keep"
+        _confirm_deletion([home().folder(spec.name)], how_to_keep, as_json=as_json)
     if previous is not None and fresh and is_in_other_namespace(previous):
         stop_from_inside(previous, keep=True)
     was_running = previous is not None and not fresh and previous.is_running()
@@ -436,7 +444,7 @@ def up(
             f"{endpoint.node} on port {endpoint.port}" for endpoint in record.endpoints
         )
         typer.echo(f"WinRM at {WINRM_HOST}: {ports}. hvlab inventory prints the credentials.")
-    # It is not resumed instead: a script's next `hvlab down` would delete it.
+    # It is not resumed instead: a script's next `hvlab down --yes` would delete it.
     if kept and is_default and (name is None or not resumes):
         typer.echo(
             f"Kept, and not resumed: {', '.join(kept)}. "
@@ -444,8 +452,19 @@ def up(
         )
 
 
+def _confirm_deletion(folders: Sequence[Path], how_to_keep: str, *, as_json: bool) -> None:
+    """Raise DeletionNotConfirmed if these labs have data, unless the user agrees to lose it."""
+    from lab.deploy.reaper import temporary_labs
+
+    temporary = temporary_labs(home()) if folders else set()
+    if lasting := [folder for folder in folders if folder.name not in temporary]:
+        from lab.commands.deletion import describe_data  # deferred: slow to import
+
+        if data := " and ".join(filter(None, map(describe_data, lasting))):
+            confirm_deletion((lambda _: None) if as_json else prompt_terminal, data, how_to_keep)
+
+
 def down(
-    ctx: typer.Context,
     name: LabName = None,
     everything: Annotated[
         bool, typer.Option("--all", help="Apply to all labs, including stopped ones.")
@@ -453,24 +472,22 @@ def down(
     keep: Annotated[
         bool, typer.Option("--keep", help="Keep the lab's data, so that hvlab up resumes it.")
     ] = False,
-    yes: Annotated[
-        bool, typer.Option("--yes", help="Do not ask before deleting data. Scripts are not asked.")
-    ] = False,
+    yes: Yes = False,
     as_json: Json = False,
 ) -> None:
-    """Stop all processes of a lab and delete its VMs, disks and logs, unless --keep is given."""
+    """Stop all processes of a lab and delete its VMs, disks and logs, unless --keep is given.
+
+    If the lab has data, such as a written disk, it asks first. A script must pass --yes or --keep.
+    """
     if everything and name is not None:
         raise typer.BadParameter("--all and --name are mutually exclusive")
     from lab.deploy.reaper import disown
     from lab.deploy.supervisor import stop_lab
 
     records = home().labs() if everything else (enter_lab(name),)
-    is_batch = isinstance(ctx.find_root().obj, ReapingRunner)
-    if not (keep or yes or as_json or is_batch) and sys.stdout.isatty():
-        from lab.commands.deletion import confirm_deletion, is_typed_at_terminal
-
-        if is_typed_at_terminal():
-            confirm_deletion(records)
+    if not (keep or yes):
+        folders = [record.state_dir for record in records]
+        _confirm_deletion(folders, "--keep to stop the lab and keep it", as_json=as_json)
     note = progress_printer(as_json)
     # A process can enter the namespaces of only one rootless lab and cannot leave them, so each is
     # stopped by a child process.
@@ -507,7 +524,7 @@ def down(
 def stop_from_inside(record: LabRecord, *, keep: bool) -> None:
     """Stop a rootless lab from a child process, which can enter its namespaces."""
     subprocess.run(
-        [*HVLAB, "down", "--name", record.name, "--json", *(["--keep"] if keep else [])],
+        [*HVLAB, "down", "--name", record.name, "--json", "--keep" if keep else "--yes"],
         check=True,
         stdout=PIPE,
         env=child_environment(),
@@ -668,7 +685,7 @@ def add_to(app: typer.Typer) -> None:
     app.command(
         epilog=examples("hvlab up sample", "hvlab up my-lab.yaml --name staging", "hvlab up --json")
     )(up)
-    app.command(epilog=examples("hvlab down", "hvlab down --keep", "hvlab down --all"))(down)
+    app.command(epilog=examples("hvlab down", "hvlab down --keep", "hvlab down --all --yes"))(down)
     app.command("list", epilog=examples("hvlab list", "hvlab list --json"))(list_labs)
     app.command(epilog=examples("hvlab logs node1 --follow", "hvlab logs coordinator"))(logs)
     app.command(epilog=examples("hvlab schema > topology.schema.json"))(schema)

@@ -77,6 +77,16 @@ async def reap_orphans(home: Home) -> None:
                 await Reaper(home, path).stop_all()
 
 
+def temporary_labs(home: Home) -> set[str]:
+    """Return the labs that are deleted anyway when their owner ends, such as those of tests."""
+    entries = set[str]()
+    with home.lock():
+        for path in _registry_dir(home).glob("*"):
+            with contextlib.suppress(FileNotFoundError):  # its reaper has just ended
+                entries.update(path.read_text(encoding="utf-8").split())
+    return {entry for entry in entries if not entry.endswith(KEEP)}
+
+
 def disown(home: Home, lab: str) -> None:
     """Take a lab off every reaper's list, because it has a new owner or is to be kept."""
     if not _registry_dir(home).is_dir():

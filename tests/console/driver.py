@@ -75,7 +75,7 @@ def running_lab(
             print(log)
         assert "Traceback" not in log
     finally:
-        lab.data("down", "--all", apart=True)
+        lab.data("down", "--all", "--yes", apart=True)
 
 
 def label(text: str) -> re.Pattern[str]:

@@ -57,7 +57,7 @@ class Cli:
             self.api = self.started["api"]
             yield self
         finally:
-            self.data("down", "--all", apart=True)
+            self.data("down", "--all", "--yes", apart=True)
 
     def call(self, *args: str) -> tuple[int, str, str]:
         """Run in this process, which avoids the startup cost of a subprocess."""

@@ -47,4 +47,4 @@ jobs:
             /tmp/labs/failed
       - name: Stop the cluster
         if: always()
-        run: hvlab down --all
+        run: hvlab down --all --yes

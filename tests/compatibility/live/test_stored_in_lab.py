@@ -315,7 +315,7 @@ def own_network(tmp_path_factory):
 def test_etcd_store_keeps_its_vms_history_and_tombstones(release, own_network, failure_logs):
     cli, folder = own_network  # the members' data has their ports
     failure_logs.append(folder)
-    cli.run("down --all")
+    cli.run("down --all --yes")
     shutil.rmtree(folder / "home/labs/etcd", ignore_errors=True)
     home = unpack_files(folder / "home", "labs/etcd/", "etcd-", release=release)
     before = json.loads((home / "etcd-answers.json").read_text())

@@ -72,7 +72,7 @@ def test_console_of_up_is_started_once_and_ends_with_the_lab(cli) -> None:
         page = fetch(url)
         docs = fetch(first["api"])
     finally:
-        cli.data("down", "--all", apart=True)
+        cli.data("down", "--all", "--yes", apart=True)
 
     assert first["console"] == again["console"] == url
     assert "Cluster one" in page

@@ -87,7 +87,7 @@ def test_only_the_owner_needs_no_token(tmp_path, options):
         assert full[:16] not in written
         assert read_only[:16] not in written
     finally:
-        cli.run("down", "--all")
+        cli.run("down", "--all", "--yes")
 
 
 @pytest.mark.parametrize(("token", "expected"), [("", 200), ("secret", 401)])

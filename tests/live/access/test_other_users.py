@@ -68,4 +68,4 @@ def test_etcd_and_san_refuse_other_users_also_after_a_restart_and_a_resume(tmp_p
             assert "Traceback" not in log
             assert ("from uid 65534" in log) == (name == "e1" or fabric == "loopback")
     finally:
-        cli.run("down", "--all")
+        cli.run("down", "--all", "--yes")

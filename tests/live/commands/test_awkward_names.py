@@ -163,7 +163,7 @@ def cli(tmp_path_factory):
     cli.env["COLUMNS"] = "1000"
     cli.data("up", str(cli.topology), apart=True)
     yield cli
-    cli.data("down", apart=True)
+    cli.data("down", "--yes", apart=True)
 
 
 def run(cli, args):

@@ -78,7 +78,7 @@ def cli(tmp_path):
     cli = Cli(tmp_path, TOPOLOGY)
     (tmp_path / "collect.ps1").write_text(collector_script())
     yield cli
-    cli.run("down")
+    cli.run("down", "--yes")
 
 
 def collect(cli, name, *options, code=0):
@@ -98,7 +98,7 @@ def test_read_only_collector_gives_the_same_json_for_a_lab_and_its_import(cli):
     cli.data("up", str(cli.topology), apart=True)
     file, first = collect(cli, "first.json")
     hidden_file, hidden = collect(cli, "hidden.json", "-Anonymize")
-    cli.data("down", apart=True)
+    cli.data("down", "--yes", apart=True)
 
     result = cli.data("topology", "import", file, "--output", str(cli.topology), "--force")
     cli.data("up", str(cli.topology), apart=True)

@@ -19,7 +19,7 @@ san: {networks: [LAN], luns: [{name: Data1, size: 64MiB, use: volume}]}
 def cli(tmp_path):
     cli = Cli(tmp_path, TOPOLOGY)
     yield cli
-    cli.data("down", "--all", apart=True)
+    cli.data("down", "--all", "--yes", apart=True)
     assert cli.home.labs() == ()
 
 

@@ -138,7 +138,7 @@ class Bash:
         )
 
     def close(self):
-        self.cli.call("down", "--all")
+        self.cli.call("down", "--all", "--yes")
 
     def run(self, step):
         """Return what is wrong with the step's result, or None. Raises if going on is useless."""

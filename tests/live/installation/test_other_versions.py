@@ -134,7 +134,7 @@ def node1(user):
         assert logs
         assert [log for log in logs if "Traceback" in log] == []
     finally:
-        user.hvlab("down", "--all")
+        user.hvlab("down", "--all", "--yes")
 
 
 def test_first_start_compiles_every_module_and_says_so_once(user):

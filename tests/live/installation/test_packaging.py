@@ -295,7 +295,7 @@ def test_command_and_its_children_ignore_user_packages(clashing):
         clashing.run("python", "-m", "hvlab", "fault", "kill", "node2")
         hvlab("fault", "restart", "node2")
     finally:
-        hvlab("down", "--all")
+        hvlab("down", "--all", "--yes")
 
     assert json.loads(moved)["outcome"] == "completed"
     assert clashing.import_log.read_text() == ""

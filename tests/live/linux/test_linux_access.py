@@ -118,7 +118,7 @@ def guest_lab(folder, fabric):
         for log in ("vm-switch", "console")[: 1 + bool(lab.url)]:
             assert "Traceback" not in lab.record.log_path(log).read_text()
     finally:
-        lab.data("down", "--all", apart=True)
+        lab.data("down", "--all", "--yes", apart=True)
     assert not any(map(is_running, (switch, *gateways)))
 
 

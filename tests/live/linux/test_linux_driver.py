@@ -384,7 +384,7 @@ async def test_no_qemu_outlives_its_agent_or_its_lab(lab, session):
 
     await process_ops.kill(lab.lab, underway.target.node, agent_only=True)
     await wait_until("QEMU outlived its agent", lambda: not is_running(target))
-    code, _, err = await asyncio.to_thread(session.cli.run, "down", "--all")
+    code, _, err = await asyncio.to_thread(session.cli.run, "down", "--all", "--yes")
 
     assert code == EXIT_OK, err
     assert not is_running(source)

@@ -69,7 +69,7 @@ def test_pre_copy_works_and_post_copy_is_refused(tmp_path, may_trace):
         post_copy = hvlab("migrate", "lin", "--policy", "post-copy", code=int(is_refused))
         moved = hvlab("migrate", "lin", "--verify", "full")
     finally:
-        hvlab("down", "--all")
+        hvlab("down", "--all", "--yes")
 
     assert (moved["outcome"], moved["verified"]) == ("completed", True)
     if is_refused:

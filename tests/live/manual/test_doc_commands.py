@@ -91,7 +91,7 @@ def test_examples_print_what_the_page_shows_and_leave_no_lab(page: str, tmp_path
         )
         left = cli.home.labs()
     finally:
-        cli.call("down", "--all")
+        cli.call("down", "--all", "--yes")
 
     output = output.replace(str(cli.home.root), "/home/you/.local/state/hvlab")
     output = output.replace(str(folder), "/home/you")

@@ -23,7 +23,7 @@ def played(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[tuple[Type
     try:
         yield list(Terminal(cli).play(TEXT))
     finally:
-        cli.call("down", "--all")
+        cli.call("down", "--all", "--yes")
 
 
 @pytest.mark.parametrize("section", SECTIONS, ids=lambda name: name.lower().replace(" ", "-"))

@@ -29,7 +29,7 @@ def cli(tmp_path):
     cli = Cli(tmp_path, TOPOLOGY)
     cli.data("up", str(cli.topology), "--relay", apart=True)
     yield cli
-    cli.data("down", apart=True)
+    cli.data("down", "--yes", apart=True)
 
 
 def wait_for_list(cli, noun, holds):

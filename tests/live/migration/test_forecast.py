@@ -27,7 +27,7 @@ def cli(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cli]:
     cli = Cli(tmp_path_factory.mktemp("forecast"), TOPOLOGY)
     cli.data("up", str(cli.topology), apart=True)
     yield cli
-    cli.data("down", apart=True)
+    cli.data("down", "--yes", apart=True)
 
 
 def test_estimate_reports_dirty_rate_and_transfer_bounds(cli: Cli) -> None:

@@ -32,7 +32,7 @@ def cli(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cli]:
     shutil.copy(FIXTURE, cli.topology.with_name("a, b.json"))
     cli.data("up", str(cli.topology), apart=True)
     yield cli
-    cli.data("down", apart=True)
+    cli.data("down", "--yes", apart=True)
 
 
 def wait_for_steps(cli, steps, not_on=""):

@@ -67,7 +67,7 @@ def test_up_names_the_missing_option_and_leaves_no_lab(tmp_path, remove_family):
         done = subprocess.run(argv, env=cli.env, capture_output=True, text=True)
         left = cli.home.labs()
     finally:
-        cli.call("down", "--all")
+        cli.call("down", "--all", "--yes")
 
     assert done.returncode == 1
     assert "NF_TABLES_BRIDGE" in done.stderr

@@ -41,7 +41,7 @@ def test_rootless_lab_is_queried_faulted_and_stopped_by_later_commands(tmp_path:
         assert (code, out) == (EXIT_OK, "Cut: n1 to n2 on lan.\n"), err
         assert cli.run("fault", "heal", "n1")[0] == EXIT_OK
     finally:
-        code, out, err = cli.run("down", "--all")
+        code, out, err = cli.run("down", "--all", "--yes")
     assert (code, out) == (EXIT_OK, "Stopped: rootless.\n"), err
     assert list(folder(cli.home).iterdir()) == []
 
@@ -59,4 +59,4 @@ def test_rootless_lab_starts_with_etcd(tmp_path: Path) -> None:
     try:
         assert len(cli.data("up", str(cli.topology), "--rootless", apart=True)["stores"]) == 3
     finally:
-        cli.run("down", "--all")
+        cli.run("down", "--all", "--yes")

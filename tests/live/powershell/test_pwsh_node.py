@@ -55,7 +55,7 @@ def lab():
         lab.data("vm", "create", *vm, apart=True)
         yield lab
     finally:
-        lab.run("down", "--all")
+        lab.run("down", "--all", "--yes")
         shutil.rmtree(folder)
 
 

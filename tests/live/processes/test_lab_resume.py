@@ -9,7 +9,6 @@ import shlex
 import shutil
 import signal
 import subprocess
-import sys
 
 import numpy as np
 import pytest
@@ -22,7 +21,9 @@ from lab.process.procfs import descendants, is_running, send_signal
 from lab.process.spawn import kill
 from tests.compatibility.pins import ROOT, unpack_files
 from tests.live.cli import Cli
+from tests.support.forked_commands import run_hvlab
 from tests.support.lab.advice import advised_commands
+from tests.support.polling import wait_for
 
 ROUNDS = int(os.environ.get("HVLAB_RESUME_ROUNDS", "2"))
 SEED = int(os.environ.get("HVLAB_RESUME_SEED", "1"))
@@ -50,7 +51,7 @@ def make_cli(tmp_path):
 
     yield make
     for cli in made:
-        cli.data("down", "--all")
+        cli.data("down", "--all", "--yes")
         assert cli.home.labs() == ()
 
 
@@ -249,26 +250,61 @@ def test_advice_removes_a_node_and_adds_a_witness(make_cli):
     assert cli.data("quorum", "show")["witness"]["name"] == "w"
 
 
-def down_in_terminal(cli, shell_option="-m"):
-    """Answer no, and return the exit code. -m turns job control on, as at a prompt."""
-    down = f"{sys.executable} -m lab down --name r"
+BOOKS = WITH_SAN + "vms: {books: {memory: 4MiB, disk: 4MiB, workload: ledger}}\n"
+
+
+def down_in_terminal(cli, answer="n"):
+    """Answer the question, if there is one, and return the exit code."""
     main, terminal = os.openpty()
     with os.fdopen(main, "wb", buffering=0) as keyboard, os.fdopen(terminal, "wb") as tty:
-        keyboard.write(b"n\n")
-        argv = ["setsid", "--ctty", "--wait", "bash", shell_option, "-c", f"{down}; exit $?"]
-        env = {**os.environ, "HVLAB_HOME": str(cli.home.root)}
+        keyboard.write(f"{answer}\n".encode())
         streams = {"stdin": tty, "stdout": tty, "stderr": tty}
-        return subprocess.call(argv, cwd=ROOT, env=env, timeout=WITHIN_S, **streams)
+        argv = cli.argv("down", "--name", "r")
+        return subprocess.call(argv, cwd=ROOT, env=cli.env, timeout=WITHIN_S, **streams)
 
 
-def test_down_asks_a_person_but_no_script(make_cli):
-    cli = make_cli(WITH_SAN + "vms: {books: {memory: 4MiB, disk: 4MiB, workload: ledger}}\n")
+def test_down_deletes_a_written_disk_only_after_a_yes(make_cli):
+    cli = make_cli(BOOKS)
     up(cli)
+    wait_for(lambda: cli.data("vm", "show", "books")["steps"], bool)
 
-    assert down_in_terminal(cli) == 2
+    assert down_in_terminal(cli, "n") == 2
+    assert down_in_terminal(cli, "") == 2
     assert states(cli) == {"r": "running"}
-    assert down_in_terminal(cli, "+m") == 0
+    assert down_in_terminal(cli, "Y") == 0
     assert states(cli) == {}
+
+
+@pytest.mark.parametrize("state", ["running", "stopped"])
+def test_script_needs_yes_to_delete_a_written_disk(make_cli, state):
+    cli = make_cli(BOOKS)
+    up(cli)
+    wait_for(lambda: cli.data("vm", "show", "books")["steps"], bool)
+    if state == "stopped":
+        cli.data("down", "--keep")
+
+    for words in (["down", "--name", "r"], ["down", "--all"], ["up", str(cli.topology), "--fresh"]):
+        code, out, _ = cli.run(*words, "--json")
+        error = json.loads(out)["error"]
+        assert code == 2
+        assert error["code"] == "deletion-not-confirmed"
+        assert "--yes" in error["message"]
+        assert "--keep" in error["message"]
+        assert run_hvlab(*words, env=cli.env, text="y\n").returncode == 2
+    assert run_hvlab("batch", env=cli.env, text="down --all\n").returncode == 2
+
+    assert states(cli) == {"r": state}
+    cli.data("down", "--all", "--yes")
+    assert states(cli) == {}
+
+
+def test_batch_deletes_its_own_lab_without_yes(make_cli):
+    cli = make_cli(BOOKS)
+
+    done = run_hvlab("batch", env=cli.env, text=f"up {cli.topology}\nvm save books\ndown\n")
+
+    assert done.returncode == 0, done.stderr
+    assert "Stopped: r" in done.stdout
 
 
 def test_down_asks_for_other_data_but_not_for_blank_disks(make_cli):
@@ -384,7 +420,7 @@ def test_only_down_and_fresh_delete_a_lab(make_cli):
     assert {vm["name"]: vm["running"] for vm in vms} == {"first": True, "mine": False}
     assert states(cli) == {"r": "stopped"}
 
-    assert not up(cli, "--fresh")["resumed"]
+    assert not up(cli, "--fresh", "--yes")["resumed"]
     assert list(running_vms(cli)) == ["first"]
 
 
@@ -398,7 +434,7 @@ def test_process_restarted_after_a_reboot_is_listed_and_stopped(make_cli):
     coordinator = cli.home.lab().coordinators[0].process
     assert is_running(coordinator)
     assert states(cli) == {"r": "degraded"}
-    cli.data("down")
+    cli.data("down", "--yes")
     assert not is_running(coordinator)
 
 
@@ -421,7 +457,7 @@ def test_backup_restores_into_a_new_lab(make_cli, tmp_path):
     cli.data("vm", "create", "mine", "--memory", "1MiB")
     cluster = cli.data("status")["cluster_id"]
     cli.data("cluster", "backup", str(tmp_path / "backup"))
-    up(cli, "--fresh")
+    up(cli, "--fresh", "--yes")
     restore = ("cluster", "restore", str(tmp_path / "backup"), "--force", "--name", "r")
 
     code, _, err = cli.call(*restore)

@@ -33,7 +33,7 @@ def lab(tmp_path_factory):
         lab.api, lab.drives = started["api"], f"{started['state_dir']}/drives"
         yield lab
     finally:
-        lab.data("down", "--all", apart=True)
+        lab.data("down", "--all", "--yes", apart=True)
 
 
 @pytest.fixture(scope="module")

@@ -36,7 +36,7 @@ def lab(tmp_path_factory):
         start(lab)
         yield lab
     finally:
-        lab.data("down", "--all", apart=True)
+        lab.data("down", "--all", "--yes", apart=True)
 
 
 def start(lab):
