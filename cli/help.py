@@ -9,7 +9,7 @@ from typer.core import TyperCommand, TyperOption
 
 from protocol.units import plural
 
-STORED_PANEL = "Settings that are only stored"
+STORED_PANEL = "Settings that are descriptive or not emulated"
 """The section for options without an effect. Only `--help-all` shows it."""
 
 EXAMPLES_HEADING = "Examples:"

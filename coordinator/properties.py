@@ -4,10 +4,11 @@ Ranges apply only to values that an operator sets. A cluster may be formed with 
 them.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
+from coordinator import unemulated
 from coordinator.eventlog.entries import LogEntry, volumes_enabled
 from coordinator.requests import Declined, Request
 from coordinator.storage.volumes.settings import (
@@ -27,6 +28,7 @@ from protocol.migration_options import DELTA_BYTES_MAX, STREAMS_MAX, ZSTD_LEVELS
 from protocol.names import Timing
 from protocol.suggestions import unknown_name_message
 from protocol.vm_settings.host import CLUSTER_DEFAULTS, MIGRATIONS_MAX
+from protocol.vm_settings.unemulated import Unemulated
 from protocol.windows.personalities import Feature, Personality
 
 Value = int | str
@@ -61,10 +63,24 @@ class Property:
     """Allowed values of a string property. If empty, any printable string is allowed."""
 
     has_effect: bool = True
+    unemulated: Unemulated | None = None
+    """Why only its default is accepted. Without this, one that has no effect is descriptive."""
+
+    follows: str = ""
+    """The property that applies in its place, and whose value is therefore accepted too."""
 
     @property
     def is_text(self) -> bool:
         return isinstance(self.default, str)
+
+    def refusal(self, new: Value, personality: Personality, others: Mapping[str, Value]) -> str:
+        """Return why hvlab cannot apply a value, or "". `others` has that of `follows`."""
+        if self.unemulated is None or new == others.get(self.follows):
+            return ""
+        for strict in (False, True):
+            if new == personality.defaults(strict=strict).get(self.name, self.default):
+                return ""
+        return self.unemulated.refusal(self.name, new)
 
     def missing_in(self, personality: Personality) -> str:
         """Return why the personality lacks this property, or "" if it has it."""
@@ -88,6 +104,20 @@ def _of(
     return Property(name, default, *limits, unit, description, feature=feature)
 
 
+def _cross_subnet(suffix: str, default: int, limits: tuple[int, int], unit: str) -> Property:
+    follows = f"SameSubnet{suffix}"
+    return Property(
+        f"CrossSubnet{suffix}",
+        default,
+        *limits,
+        unit,
+        f"not emulated: {follows} applies to all routes",
+        has_effect=False,
+        unemulated=Unemulated("each network is one subnet", f"set {follows}"),
+        follows=follows,
+    )
+
+
 _DWORD_MAX = 2**32 - 1
 
 _TABLE = (
@@ -95,24 +125,8 @@ _TABLE = (
     Property("Description", "", 0, 1024, "", "free text; has no effect", has_effect=False),
     Property("SameSubnetDelay", 1000, 250, 2000, "ms", "heartbeat interval on each route"),
     Property("SameSubnetThreshold", 5, 3, 120, "", "missed heartbeats before a route is down"),
-    Property(
-        "CrossSubnetDelay",
-        1000,
-        250,
-        4000,
-        "ms",
-        "no effect: each network is one subnet",
-        has_effect=False,
-    ),
-    Property(
-        "CrossSubnetThreshold",
-        5,
-        3,
-        120,
-        "",
-        "no effect: each network is one subnet",
-        has_effect=False,
-    ),
+    _cross_subnet("Delay", 1000, (250, 4000), "ms"),
+    _cross_subnet("Threshold", 5, (3, 120), ""),
     Property("QuorumArbitrationTimeMax", 20, 1, 3600, "s", "time limit for witness arbitration"),
     Property("QuorumGraceTime", 30, 0, 3600, "s", "how long guests stay paused without quorum"),
     Property(
@@ -135,8 +149,9 @@ _TABLE = (
         0,
         3600,
         "s",
-        "no effect: heartbeats detect silent nodes",
+        "not emulated: heartbeats detect silent nodes",
         has_effect=False,
+        unemulated=Unemulated("heartbeats detect a silent node", "set SameSubnetThreshold"),
     ),
     Property("AddEvictDelay", 60, 0, 600, "s", "delay before an evicted node can be added again"),
     Property(
@@ -445,7 +460,7 @@ class SetPropertiesPlan(Operation[SetProperties]):
             message = "There is no cluster to set properties on: form one first."
             return Declined(ErrorCode.NO_CLUSTER, message)
         later = {row["name"].lower() for row in list_properties(core_state.cache, later=True)}
-        changed = set()
+        changed: dict[str, Value] = {}
         for name, new_value in self.body.settings:
             if self.body.skips_later and name.lower() in later:
                 continue
@@ -454,8 +469,9 @@ class SetPropertiesPlan(Operation[SetProperties]):
                 return checked
             stored_name = _STORED_AS.get(checked[0], checked[0])
             cluster = _with_property(cluster, stored_name, checked[1])
-            changed.add(stored_name)
-        if refusal := core_state.neighbours.check_name(cluster.name):
+            changed[stored_name] = checked[1]
+        refusal = _check_emulated(core_state.cache, changed)
+        if refusal := refusal or core_state.neighbours.check_name(cluster.name):
             return refusal
         if self.changes_heartbeat:
             longest_s = max(core_state.cache.quiet_period_s, cluster.timing.grant_expiry_s)
@@ -471,7 +487,19 @@ class SetPropertiesPlan(Operation[SetProperties]):
         return {entry.name: value(state.cache, entry.name) for entry in names if entry is not None}
 
 
-def _reset_hosts(cache: StoreCache, changed: set[str]) -> Iterator[tuple[str, dict[str, Any]]]:
+def _check_emulated(cache: StoreCache, changed: Mapping[str, Value]) -> Declined | None:
+    before = {name: value(cache, name) for name in PROPERTIES}
+    after = {**before, **changed}
+    for name, new in changed.items():
+        message = PROPERTIES[name].refusal(new, cache.personality, after)
+        if message and new != before[name]:
+            return unemulated.refusal(message)
+    return None
+
+
+def _reset_hosts(
+    cache: StoreCache, changed: Mapping[str, Value]
+) -> Iterator[tuple[str, dict[str, Any]]]:
     """Yield the writes that drop the hosts' own values for the properties that were set."""
     for name, row in sorted(cache.nodes.items()):
         kept = tuple(

@@ -186,6 +186,7 @@ class ErrorCode(enum.StrEnum):
     )
     NOT_CHECKED = "not-checked", 409, LASTING
     NOT_CLUSTERED = "not-clustered", 409, LASTING
+    NOT_EMULATED = "not-emulated", 422, LASTING
     NOT_FOUND = "not-found", 404, LASTING
     NOT_HIGHLY_AVAILABLE = "not-highly-available", 409, LASTING, Win32.NODE_CANT_HOST_RESOURCE
     NOT_JSON = "not-json", 415, LASTING

@@ -4,6 +4,7 @@ See docs/reference/glossary.md for the terms.
 """
 
 import enum
+import re
 from dataclasses import dataclass, field
 from typing import NewType
 
@@ -24,7 +25,10 @@ VolumeName = NewType("VolumeName", str)
 """A shared volume's folder name under the cluster-wide root, such as `Volume1`."""
 
 Incarnation = NewType("Incarnation", str)
-"""Identifies one run of one agent. Never reused, even by the same node."""
+"""Identifies one run of one agent. Never reused, even by the same node.
+
+An agent that rejoins without a restart adds a dot and a suffix to its first one: see `boot_of`.
+"""
 
 NO_VOLUME = VolumeName("")
 
@@ -500,6 +504,10 @@ class VmSpec:
     image_defaults: ContainerImage | None = field(
         default=None, compare=False, metadata=SETTING | added_in(6, advisory=True)
     )
+    processor_limit: int = field(
+        default=100, compare=False, metadata=NOT_STORED | added_in(8, advisory=True)
+    )
+    """In an order to a node: the percentage of the time for which the guest may run, 1 to 100."""
 
     @property
     def forwards(self) -> dict[str, Forward]:
@@ -698,3 +706,8 @@ class Timing:
         Covers one lease grant and two failed renewals.
         """
         return self.grant_s + 2 * self.delay_s
+
+
+def boot_of(incarnation: Incarnation) -> Incarnation:
+    """Return the agent's first incarnation, which identifies one start of its node."""
+    return Incarnation(re.sub(r"\.[0-9a-f]+$", "", incarnation))

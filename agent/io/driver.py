@@ -5,7 +5,7 @@ It makes no decisions.
 
 import asyncio
 import math
-import uuid
+import secrets
 from collections.abc import Collection, Coroutine, Iterable, Sequence
 from dataclasses import replace
 from functools import partial
@@ -158,6 +158,7 @@ class Driver:
             self._feed, loop.call_later, loop.call_soon_threadsafe, locator.copies
         )
         self._core: AgentCore | None = None
+        self._boot = secrets.token_hex(10)
         self._timer: asyncio.TimerHandle | None = None
         self._timer_s = float("inf")
         self._closing: dict[VmName, list[asyncio.Task[None]]] = {}
@@ -226,7 +227,8 @@ class Driver:
     # ---- Events
 
     def _start_incarnation(self, config: AgentConfig, ended: actions.Rejoin | None = None) -> None:
-        incarnation = Incarnation(f"{config.node}-{uuid.uuid4().hex}")
+        suffix = "" if ended is None else f".{secrets.token_hex(5)}"
+        incarnation = Incarnation(f"{config.node}-{self._boot}{suffix}")
         self._core = AgentCore(config, self._state.load(), incarnation, boottime())
         if ended is not None:
             self._core.inherit(ended)

@@ -4,9 +4,21 @@ A guest step cannot be interrupted. Overruns and oversleeping are carried over t
 the long-run share is accurate to the microsecond.
 """
 
+from agent.policies.interface import THROTTLE_MAX
+
 PERIOD_S = 0.01
 _GAP_MAX_S = 2 * PERIOD_S
 """Longer gaps are capped, since the guest may not have had the CPU during them."""
+
+
+def withheld_share(throttle: float, processor_limit: int) -> float:
+    """Return the share of the time for which a guest may not run.
+
+    A migration's `throttle` takes its share of what the limit, a percentage, leaves.
+    """
+    if processor_limit == 100:
+        return throttle
+    return min(THROTTLE_MAX, 1 - (1 - throttle) * processor_limit / 100)
 
 
 class CpuThrottle:

@@ -28,7 +28,7 @@ from protocol.naming import name_key
 from protocol.units import exact_size
 from protocol.vm_files import on_drive_c
 from protocol.vm_settings.host import HOST_SETTINGS
-from protocol.vm_settings.setting import ONLY_STORED, Kind, VmSetting, When
+from protocol.vm_settings.setting import Kind, VmSetting, When
 from protocol.windows.personalities import Personality
 
 MEMORY_PRESETS = ("16MiB", "64MiB", "256MiB", "512MiB", "1GiB", "8GiB")
@@ -256,8 +256,8 @@ class SettingField:
         self._field.enabled = is_editable
         with ui.element().classes("hv-setting-help"):
             hint(help_text)
-            if not setting.has_effect:
-                ui.label(ONLY_STORED).classes("hv-only-stored")
+            if setting.caveat:
+                ui.label(setting.caveat).classes("hv-only-stored")
 
     def change(self) -> Data:
         """Return the request field, or nothing if the value is kept. Raises UsageError."""

@@ -13,6 +13,7 @@ from protocol.error_codes import ErrorCode
 from protocol.names import VmSpec
 from protocol.vm_settings.drives import (
     IDE_CONTROLLERS,
+    IOPS_MAX,
     Bus,
     HardDrive,
     Slot,
@@ -22,7 +23,6 @@ from protocol.vm_settings.drives import (
 from protocol.vm_settings.table import StoredSettings
 
 LINUX_DISKS_MAX, LINUX_DVDS_MAX = 64, 8
-IOPS_MAX = 1_000_000_000
 _BOOT_DISK = Slot(Bus.IDE, 0, 0)
 
 

@@ -93,19 +93,21 @@ class StopTimedOut:
 Finding = Unhealthy | StopTimedOut
 
 
-def makes_steps(workload: Workload) -> bool:
+def makes_steps(workload: Workload, running_percent: int = 100) -> bool:
     """Return whether a running guest with this workload makes a step within `SLOWEST_S`."""
     counted = workload.parts[-1]
     if counted.name in PASSIVE_WORKLOADS:  # a service may have no clients
         return False
-    rate = counted.rate_bytes_per_s
+    rate = counted.rate_bytes_per_s * running_percent / 100
     return rate == 0 or rate * SLOWEST_S >= PAGE_BYTES  # 0 selects the default rate, which is fast
 
 
-def is_stall_expected(report: VmReport | None, workload: Workload, has_lease: bool) -> bool:
+def is_stall_expected(
+    report: VmReport | None, workload: Workload, has_lease: bool, running_percent: int = 100
+) -> bool:
     """Return whether the guest is allowed to stall: it is paused, idle or without a lease."""
     is_paused = report is not None and report.holds is not Hold.NONE
-    return is_paused or not has_lease or not makes_steps(workload)
+    return is_paused or not has_lease or not makes_steps(workload, running_percent)
 
 
 def evaluate(

@@ -1,5 +1,6 @@
-"""Which VMs a stopped cluster keeps from running, although their desired state is on."""
+"""Which VMs are kept from running, although their desired state is on."""
 
+from coordinator.groups.boots import unseen_boot
 from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
 
@@ -11,8 +12,8 @@ def is_stopped_with_cluster(state: CoreState, vm: VmRow) -> bool:
 
 
 def may_not_start(state: CoreState, vm: VmRow) -> bool:
-    """Return whether the VM waits for the cluster to start, or is about to be left offline."""
-    if vm.checkpoints.keeps_off:
+    """Return whether the VM waits for the cluster or its start action, or is to stay offline."""
+    if vm.checkpoints.keeps_off or unseen_boot(state, vm) is not None:
         return True
     cluster = state.cache.cluster
     is_kept_offline = cluster is not None and cluster.keeps_offline and vm.clustered

@@ -104,7 +104,9 @@ class HealthMonitor:
             phase,
             agent.heard_at if agent.has_reported and state.now - agent.heard_at <= late_s else None,
             report,
-            health.is_stall_expected(report, row.spec.workload, has_lease)
+            health.is_stall_expected(
+                report, row.spec.workload, has_lease, row.settings.running_percent
+            )
             or critical_error.awaits_storage(state, row),
         )
         is_restoring = phase is Phase.STARTING and report is not None and row.spec.saved is not None

@@ -56,7 +56,7 @@ from coordinator.store.rows import AttemptRow
 from coordinator.txn.component import Component, Subscriptions
 from coordinator.txn.context import CoreContext
 from coordinator.txn.writer import Plan, WriteSet
-from coordinator.vms.guest_services import with_time_sync
+from coordinator.vms.guest_services import with_node_settings
 from coordinator.vms.reconciler import VmReconciler
 from coordinator.vms.stops import RecordStopped
 from protocol.failure_causes import cause_of_released_reason, fallback_of_released_reason
@@ -443,7 +443,7 @@ class Orchestrator(Component):
             row.id,
             row.vm,
             row.epoch,
-            with_time_sync(spec, vm),
+            with_node_settings(spec, vm),
             source,
             state.config.token(cluster, row.id),
             Verify(row.verify),

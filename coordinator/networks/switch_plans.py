@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
-from coordinator import preconditions
+from coordinator import preconditions, unemulated
 from coordinator.connectivity.capabilities import Capability
 from coordinator.eventlog.entries import LogEntry
 from coordinator.networks import mac_addresses, switches
@@ -19,6 +19,7 @@ from protocol.names import NodeName
 from protocol.naming import name_key, resolve, same_name, spellings
 from protocol.suggestions import unknown_name_message
 from protocol.vm_settings.adapter_list import (
+    ADAPTER_SETTINGS,
     adapters_of,
     check_adapter,
     check_values,
@@ -145,6 +146,8 @@ class SetSwitchPlan(Operation[SetSwitch]):
             new = _changed(core_state, node, old, dict(self.body.changes))
         except ValueError as error:
             return Declined(ErrorCode.BAD_SWITCH, str(error))
+        if refusal := unemulated.check(SWITCH_SETTINGS, new, old):
+            return refusal
         if not same_name(old.name, new.name) and name_key(new.name) in switches.of_node(
             core_state, node
         ):
@@ -265,9 +268,12 @@ class SetHostAdapterPlan(Operation[SetHostAdapter]):
             del adapters[str(old.number)]
         else:
             try:
-                adapters[str(old.number)] = _changed_host_adapter(old, dict(body.changes))
+                new = _changed_host_adapter(old, dict(body.changes))
             except ValueError as error:
                 return Declined(ErrorCode.BAD_ADAPTER, str(error))
+            if refusal := unemulated.check(ADAPTER_SETTINGS, new, old):
+                return refusal
+            adapters[str(old.number)] = new
         if len(adapters) > HOST_ADAPTERS_MAX:
             message = f"A node can have {HOST_ADAPTERS_MAX} adapters on a switch: remove one."
             return Declined(ErrorCode.BAD_ADAPTER, message, is_lab_limit=True)

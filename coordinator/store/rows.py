@@ -427,8 +427,21 @@ class VmRow(Record):
     powered_off_epoch: Epoch | None = None
     """Its epoch when its guest last powered itself off without being asked to."""
 
+    seen_boot: tuple[NodeName, Incarnation] | None = None
+    """Its node and `boot_of` that, up to which its start action is done. The boot may be empty.
+
+    None unless the VM `has_start_action`.
+    """
+
+    starts_at: float | None = None
+    """The steady time at which its start delay ends. None unless the VM is off until then."""
+
     def __post_init__(self) -> None:
         """Reset the fields whose condition has ended, so that no plan has to remember them."""
+        if self.seen_boot is not None and not self.has_start_action:
+            object.__setattr__(self, "seen_boot", None)
+        if self.starts_at is not None and (self.on or self.clustered):
+            object.__setattr__(self, "starts_at", None)
         if self.hot_plug is not None and not self.live:
             object.__setattr__(self, "hot_plug", None)
         if self.is_ready is not None and not self.live:
@@ -457,6 +470,13 @@ class VmRow(Record):
     def is_started(self) -> bool:
         """Whether the VM is assigned to its owner and has not failed."""
         return self.live and self.should_run
+
+    @property
+    def has_start_action(self) -> bool:
+        """Whether a start of its node does more than let the VM return to its desired state."""
+        settings = self.settings
+        is_set = settings.start_action in ("Nothing", "Start") or settings.start_delay_s > 0
+        return is_set and not self.clustered
 
     @property
     def held_bytes(self) -> int:

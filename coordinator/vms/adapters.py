@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass, replace
 
-from coordinator import hot_plug, preconditions
+from coordinator import hot_plug, preconditions, unemulated
 from coordinator.drives import firmware
 from coordinator.networks import mac_addresses, switches
 from coordinator.networks.switch_plans import Changes
@@ -110,6 +110,15 @@ def check_personality(state: CoreState, spec: VmSpec, old: VmSpec | None = None)
     return None
 
 
+def check_emulated(spec: VmSpec, old: VmSpec | None = None) -> Declined | None:
+    """Decline a setting that `old` does not have, if hvlab cannot apply it."""
+    before = {} if old is None else {existing.number: existing for existing in adapters_of(old)}
+    for adapter in adapters_of(spec):
+        if refusal := unemulated.check(ADAPTER_SETTINGS, adapter, before.get(adapter.number)):
+            return refusal
+    return None
+
+
 def check_change(state: CoreState, vm: VmRow, spec: VmSpec) -> Declined | None:
     """Decline new adapters that are invalid, or that the VM's node could not connect.
 
@@ -120,6 +129,8 @@ def check_change(state: CoreState, vm: VmRow, spec: VmSpec) -> Declined | None:
     except ValueError as error:
         return Declined(ErrorCode.BAD_ADAPTER, str(error))
     if refusal := check_personality(state, spec, vm.spec) or firmware.check(spec, vm.settings):
+        return refusal
+    if refusal := check_emulated(spec, vm.spec):
         return refusal
     known = adapter_list.switches_of(vm.spec)
     node = vm.owner if vm.live else requirements.pinned_node(state, vm)

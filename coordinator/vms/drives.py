@@ -7,7 +7,7 @@ A disc can be inserted and ejected while the VM runs. Virtual disks are attached
 from dataclasses import dataclass, replace
 from typing import Any, TypeVar
 
-from coordinator import preconditions
+from coordinator import preconditions, unemulated
 from coordinator.drives import firmware, isos, slots
 from coordinator.requests import Declined, Request
 from coordinator.storage.vm.vhds import (
@@ -24,6 +24,7 @@ from coordinator.txn.writer import WriteSet
 from coordinator.vms.live_changes import write_change
 from protocol.error_codes import ErrorCode
 from protocol.names import VmName, VmSpec
+from protocol.vm_settings.adapter_list import HARD_DRIVE_SETTINGS
 from protocol.vm_settings.drives import ANY_SLOT, Bus, DvdDrive, Slot, SlotChoice
 from protocol.vm_settings.setting import Value
 from protocol.workload import check_workload_disks
@@ -204,9 +205,11 @@ class SetDrivePlan(_DrivePlan[SetDrive]):
         drives[index] = replace(old, slot=slot, **values)
         spec = slots.with_hard_drives(vm.spec, vm.settings, drives)
         changed = firmware.with_drives(vm, spec, {old.slot: slot})
+        refusal = firmware.check(spec, vm.settings)
+        if refusal := refusal or unemulated.check(HARD_DRIVE_SETTINGS, drives[index], old):
+            return refusal
         if self.body.path is not None:
-            refusal = firmware.check(spec, vm.settings)
-            return refusal or self._replace_disk(state, changed, index, self.body.path)
+            return self._replace_disk(state, changed, index, self.body.path)
         words = [f"slot = {slot}", *(f"{name} = {value}" for name, value in values.items())]
         return _write(state, vm, changed, f"disk {index + 1}: {', '.join(words)}")
 

@@ -1,4 +1,4 @@
-"""Records whether a Linux guest is ready, and passes its time synchronization on to its node."""
+"""Records whether a Linux guest is ready, and passes on the settings that a node acts on."""
 
 from dataclasses import dataclass, replace
 
@@ -10,8 +10,9 @@ from protocol.messages.power import GuestHeartbeat
 from protocol.names import VmName, VmSpec
 
 
-def with_time_sync(spec: VmSpec, vm: VmRow) -> VmSpec:
+def with_node_settings(spec: VmSpec, vm: VmRow) -> VmSpec:
     """Return `spec` as it is sent to a node that is to run the guest."""
+    spec = replace(spec, processor_limit=vm.settings.running_percent)
     if spec.guest is None:
         return spec
     return replace(spec, syncs_time=vm.settings.time_sync_service)

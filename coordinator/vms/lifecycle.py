@@ -179,7 +179,14 @@ class CreateVmPlan(VmStatePlan[CreateVm]):
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
         writes = self.prepare_rows(core_state)
-        if isinstance(writes, Declined) or self.body.spec.guest is None:
+        if isinstance(writes, Declined):
+            return writes
+        # An import is spared this: an export of an earlier release may have any value.
+        spec = self.body.spec
+        refusal = vm_checks.check_emulated(spec, self.body.settings)
+        if refusal := refusal or adapters.check_emulated(spec):
+            return refusal
+        if spec.guest is None:
             return writes
         row = VmRow.read(dict(writes.puts)[vm_key(self.body.vm)])
         return jobs.with_fill(core_state, row, writes)
@@ -363,7 +370,13 @@ class DeleteVmPlan(Operation[DeleteVm]):
         return {"vm": self.body.vm}
 
 
-def _wanted_on(state: CoreState, vm: VmRow) -> tuple[VmRow, GroupRow]:
+def check_files_free(state: CoreState, vm: VmRow) -> Declined | None:
+    """Decline to start a VM whose files are being copied, or whose disks must not change."""
+    refusal = preconditions.check_no_transfer(_without_merge(vm))
+    return refusal or requirements.check_disks_writable(state, vm)
+
+
+def wanted_on(state: CoreState, vm: VmRow) -> tuple[VmRow, GroupRow]:
     """Return the rows of a VM that an operator starts, before it is placed."""
     if vm.reservation is Reservation.PREEMPTED or not takes_memory(state, vm):
         vm = replace(vm, reservation=Reservation.RELEASED)
@@ -383,7 +396,7 @@ def _start_providers(state: CoreState, vm: VmRow) -> WriteSet | None:
             state, provider
         )
         if not is_blocked and len(puts) < PART_ROWS:
-            row, group = _wanted_on(state, provider)
+            row, group = wanted_on(state, provider)
             row = row if row.live else replace(row, waiting=reason, waiting_status=Waiting.TURN)
             puts += [(vm_key(row.name), row.data()), *group_puts(state, group)]
             log_entries.append(entries.group_waiting(row.name, reason))
@@ -424,13 +437,11 @@ class StartVmPlan(VmStatePlan[StartVm]):
         if vm.should_run:
             message = f"VM {vm.name} is already on{', but paused: resume it' * vm.paused}."
             return Declined(ErrorCode.VM_ON, message)
-        if refusal := preconditions.check_no_transfer(
-            _without_merge(vm)
-        ) or requirements.check_disks_writable(core_state, vm):
+        if refusal := check_files_free(core_state, vm):
             return refusal
         if part := _start_providers(core_state, vm):
             return part
-        wanted, group = _wanted_on(core_state, vm)
+        wanted, group = wanted_on(core_state, vm)
         if vm.live or vm.checkpoints.keeps_off:
             # It starts once it has stopped, or its merge has been interrupted.
             return WriteSet(puts=((vm_key(vm.name), wanted.data()), *group_puts(core_state, group)))

@@ -24,7 +24,7 @@ from coordinator.txn.operation import Operation
 from coordinator.txn.pending import Cause, Responses, Waiter
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, VmControl, WriteSet
-from coordinator.vms.guest_services import with_time_sync
+from coordinator.vms.guest_services import with_node_settings
 from protocol.error_codes import ErrorCode
 from protocol.messages import ReconfigureVm, VmReconfigured
 from protocol.names import Incarnation, VmName, VmSpec
@@ -37,7 +37,8 @@ def write_change(state: CoreState, old: VmRow, new: VmRow, summary: str) -> Writ
     log_entries = (entries.group_configured(old.name, f"VM {old.name}", summary),)
     if new.spec == old.spec:
         changes_time_sync = new.settings.time_sync_service != old.settings.time_sync_service
-        if changes_time_sync and old.live and old.spec.guest is not None:
+        changes_limit = new.settings.running_percent != old.settings.running_percent
+        if old.live and (changes_limit or (changes_time_sync and old.spec.guest is not None)):
             new = replace(new, revision=old.revision + 1)
         # The rollback of a hot plug would undo this change too.
         return preconditions.check_no_hot_plug(old) or WriteSet(
@@ -124,7 +125,7 @@ def send_if_outdated(context: CoreContext, row: VmRow, agent: Agent) -> bool:
         return False
     if agent.revisions.get(row.name) == (row.epoch, row.revision) and not awaits_hot_plug(row):
         return False
-    spec = with_time_sync(spec_for_node(context.state, agent.node, row.spec), row)
+    spec = with_node_settings(spec_for_node(context.state, agent.node, row.spec), row)
     order = ReconfigureVm(
         *context.header(agent),
         vm=row.name,

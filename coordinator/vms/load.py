@@ -32,12 +32,14 @@ def busy_processors(state: CoreState, vm: VmRow) -> float | None:
     """Return how many processors the VM keeps busy, or None for a Linux guest without a demand."""
     if not _is_running(state, vm):
         return 0.0
+    limit = vm.settings.running_percent / 100
     if vm.settings.processor_demand:
-        return vm.settings.processor_count * vm.settings.processor_demand / 100
+        percent = min(vm.settings.processor_demand, vm.settings.running_percent)
+        return vm.settings.processor_count * percent / 100
     if vm.spec.guest is not None:
         return None
     report = _report(state, vm)
-    return 0.0 if report is None else min(1.0, report.dirty_bytes_per_s / BYTES_PER_PROCESSOR_S)
+    return 0.0 if report is None else min(limit, report.dirty_bytes_per_s / BYTES_PER_PROCESSOR_S)
 
 
 def sent_bytes_per_s(state: CoreState, vm: VmRow) -> int | None:

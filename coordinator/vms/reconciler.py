@@ -18,8 +18,9 @@ from coordinator.store.group_rows import MACHINE
 from coordinator.store.rows import VmRow
 from coordinator.txn.component import Component, Subscriptions
 from coordinator.txn.context import CoreContext
+from coordinator.vms import start_actions
 from coordinator.vms.checkpoints.reconciler import CheckpointReconciler
-from coordinator.vms.guest_services import RecordReadiness, reported_readiness, with_time_sync
+from coordinator.vms.guest_services import RecordReadiness, reported_readiness, with_node_settings
 from coordinator.vms.lifecycle import RecordStarted
 from coordinator.vms.live_changes import EndHotPlug, awaits_hot_plug, send_if_outdated
 from coordinator.vms.power import PowerReconciler
@@ -120,7 +121,10 @@ class VmReconciler(Component):
             self._power.forget(row.name)
             self._restart_if_due(row)
             is_settled = not self._is_awaiting_start(row)
-        is_busy = self._checkpoints.reconcile(row)
+        if start_actions.is_due(self._context.state, row):
+            self._context.writer.put(start_actions.ApplyStartAction(row.name))
+            is_settled = False
+        is_busy = self._checkpoints.reconcile(row) or row.starts_at is not None
         self._worklist.mark(row.name, is_settled and not is_busy)
 
     def _is_awaiting_start(self, row: VmRow) -> bool:
@@ -209,7 +213,7 @@ class VmReconciler(Component):
             self._terminate(agent, row, failure)
         elif (
             is_as_desired
-            and not health.makes_steps(row.spec.workload)
+            and not health.makes_steps(row.spec.workload, row.settings.running_percent)
             and agent.has_vm(row.name, row.epoch)
             and not agent.vms[row.name].lost_volume
             and agent.is_online(row.name, row.epoch)
@@ -258,7 +262,7 @@ class VmReconciler(Component):
                 *self._context.header(agent),
                 vm=row.name,
                 epoch=row.epoch,
-                spec=with_time_sync(spec, row),
+                spec=with_node_settings(spec, row),
                 kept_epoch=kept_epoch,
             ),
         )

@@ -1,5 +1,6 @@
 """Checks of a new VM's name and specification, and the choice of its node."""
 
+from coordinator import unemulated
 from coordinator.connectivity.capabilities import Capability
 from coordinator.groups.capacity import node_memory_bytes, offline_vms_hold_memory
 from coordinator.groups.placement import Candidates
@@ -118,6 +119,13 @@ def check_settings(spec: VmSpec, settings: StoredSettings) -> Declined | None:
         f"{settings.processor_limit} %: lower the reserve or raise the limit."
     )
     return Declined(ErrorCode.BAD_SETTING, message)
+
+
+def check_emulated(
+    spec: VmSpec, settings: StoredSettings, old: StoredSettings | None = None
+) -> Declined | None:
+    """Decline the settings of a new VM, or changes of `old`, that hvlab cannot apply."""
+    return unemulated.check(SETTINGS, settings, old, is_linux=spec.guest is not None)
 
 
 def check_spec(state: CoreState, spec: VmSpec, *, stays_off: bool = False) -> Declined | None:

@@ -1,4 +1,4 @@
-"""Validates the port ACLs of a network adapter, which are only stored.
+"""Validates the port ACLs of a network adapter. The virtual switch enforces none.
 
 Rules are separated by semicolons, as in `Inbound Deny remote=10.0.0.0/8; Outbound Allow weight=10
 protocol=TCP remote_port=443`. A rule with a weight is an extended ACL.
@@ -29,6 +29,11 @@ def check_acls(text: str) -> None:
             places.add(place)
         if problem:
             raise ValueError(f"Invalid ACL {rule[:200]!r}: {problem}.")
+
+
+def allows_everything(text: str) -> bool:
+    """Return whether the rules neither deny nor meter any traffic."""
+    return all(rule.split()[1:2] == ["Allow"] for rule in text.split(";"))
 
 
 def _problem(action: str, values: dict[str, str]) -> str:

@@ -22,6 +22,7 @@ from protocol.vm_settings.adapters import (
     parse_mac,
     parse_vlans,
 )
+from protocol.vm_settings.drives import HardDrive
 from protocol.vm_settings.setting import Kind, VmSetting, When
 from protocol.vm_switch import mac_address
 
@@ -61,6 +62,7 @@ def settings_of(kind: type, page: str, hardware: Iterable[str] = ()) -> dict[str
 
 
 ADAPTER_SETTINGS = settings_of(Adapter, "Network Adapter", ("static_mac", "legacy"))
+HARD_DRIVE_SETTINGS = settings_of(HardDrive, "Hard Drives")
 
 
 def adapters_of(spec: VmSpec) -> tuple[Adapter, ...]:

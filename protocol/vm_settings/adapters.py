@@ -4,12 +4,19 @@ import re
 from dataclasses import dataclass, field
 from typing import Any, TypeVar
 
+from protocol.vm_settings.acls import allows_everything
+from protocol.vm_settings.unemulated import Unemulated
+
 _Value = TypeVar("_Value", bool, int, str)
 
 VLAN_MAX = 4094
 UNTAGGED, ACCESS, TRUNK = "Untagged", "Access", "Trunk"
 ISOLATED, COMMUNITY, PROMISCUOUS = PRIVATE_MODES = "Isolated", "Community", "Promiscuous"
 _UINT_MAX, _BITS_MAX = 2**32 - 1, 10**12
+_NO_FILTERS = Unemulated("the virtual switch filters only by VLAN", "separate guests by VLANs")
+NO_SHAPING = Unemulated(
+    "the virtual switch does not shape traffic", "give a network of the topology a rate or classes"
+)
 
 
 def setting(default: _Value, label: str, help: str, **more: Any) -> _Value:
@@ -19,7 +26,8 @@ def setting(default: _Value, label: str, help: str, **more: Any) -> _Value:
     )
 
 
-def _stored(default: _Value, label: str, **more: Any) -> _Value:
+def without_effect(default: _Value, label: str, **more: Any) -> _Value:
+    """Declare a field that is descriptive or, with `unemulated`, refused."""
     return setting(default, label, f"{label}.", has_effect=False, **more)
 
 
@@ -66,45 +74,62 @@ class Adapter:
     mac_spoofing: bool = setting(
         False, "MAC address spoofing", "Let the guest use other MAC addresses towards other guests."
     )
-    dhcp_guard: bool = _stored(False, "DHCP guard")
-    router_guard: bool = _stored(False, "Router guard")
-    port_mirroring: str = _stored(
-        "None", "Port mirroring", choices=("None", "Destination", "Source")
+    dhcp_guard: bool = without_effect(False, "DHCP guard", unemulated=_NO_FILTERS)
+    router_guard: bool = without_effect(False, "Router guard", unemulated=_NO_FILTERS)
+    port_mirroring: str = without_effect(
+        "None",
+        "Port mirroring",
+        choices=("None", "Destination", "Source"),
+        unemulated=Unemulated("the virtual switch copies no frames"),
     )
-    ieee_priority_tag: bool = _stored(False, "IEEE priority tag")
-    allow_teaming: bool = _stored(False, "NIC teaming")
-    device_naming: bool = _stored(False, "Device naming")
+    ieee_priority_tag: bool = without_effect(False, "IEEE priority tag")
+    allow_teaming: bool = without_effect(False, "NIC teaming")
+    device_naming: bool = without_effect(False, "Device naming")
     protected_network: bool = setting(
         True, "Protected network", "Live migrate the VM if its switch loses its link."
     )
-    maximum_bandwidth: int = _stored(0, "Maximum bandwidth in bit/s", maximum=_BITS_MAX)
-    minimum_bandwidth: int = _stored(0, "Minimum bandwidth in bit/s", maximum=_BITS_MAX)
-    bandwidth_weight: int = _stored(0, "Minimum bandwidth weight", maximum=100)
-    vmq_weight: int = _stored(100, "VMQ weight", maximum=100)
-    iov_weight: int = _stored(0, "SR-IOV weight", maximum=100)
-    iov_queue_pairs: int = _stored(1, "SR-IOV queue pairs", minimum=1, maximum=_UINT_MAX)
-    iov_interrupt_moderation: str = _stored(
+    maximum_bandwidth: int = without_effect(
+        0, "Maximum bandwidth in bit/s", maximum=_BITS_MAX, unemulated=NO_SHAPING
+    )
+    minimum_bandwidth: int = without_effect(
+        0, "Minimum bandwidth in bit/s", maximum=_BITS_MAX, unemulated=NO_SHAPING
+    )
+    bandwidth_weight: int = without_effect(
+        0, "Minimum bandwidth weight", maximum=100, unemulated=NO_SHAPING
+    )
+    vmq_weight: int = without_effect(100, "VMQ weight", maximum=100)
+    iov_weight: int = without_effect(0, "SR-IOV weight", maximum=100)
+    iov_queue_pairs: int = without_effect(1, "SR-IOV queue pairs", minimum=1, maximum=_UINT_MAX)
+    iov_interrupt_moderation: str = without_effect(
         "Default",
         "SR-IOV interrupt moderation",
         choices=("Default", "Adaptive", "Off", "Low", "Medium", "High"),
     )
-    ipsec_offload_max_sa: int = _stored(512, "IPsec offload associations", maximum=4096)
-    storm_limit: int = _stored(0, "Broadcast packets per second", maximum=_UINT_MAX)
-    dynamic_ip_address_limit: int = _stored(0, "Learned IP addresses", maximum=_UINT_MAX)
-    isolation_mode: str = _stored(
+    ipsec_offload_max_sa: int = without_effect(512, "IPsec offload associations", maximum=4096)
+    storm_limit: int = without_effect(
+        0, "Broadcast packets per second", maximum=_UINT_MAX, unemulated=_NO_FILTERS
+    )
+    dynamic_ip_address_limit: int = without_effect(
+        0, "Learned IP addresses", maximum=_UINT_MAX, unemulated=_NO_FILTERS
+    )
+    isolation_mode: str = without_effect(
         "None",
         "Isolation mode",
         choices=("None", "NativeVirtualSubnet", "ExternalVirtualSubnet", "Vlan"),
+        unemulated=_NO_FILTERS,
     )
-    isolation_id: int = _stored(0, "Default isolation ID", maximum=2**24 - 1)
-    allow_untagged: bool = _stored(False, "Untagged traffic on an isolated port")
-    multi_tenant_stack: bool = _stored(False, "Multi-tenant stack")
+    isolation_id: int = without_effect(
+        0, "Default isolation ID", maximum=2**24 - 1, unemulated=_NO_FILTERS
+    )
+    allow_untagged: bool = without_effect(False, "Untagged traffic on an isolated port")
+    multi_tenant_stack: bool = without_effect(False, "Multi-tenant stack")
     acls: str = setting(
         "",
         "ACLs",
         "Rules such as Inbound Deny remote=10.0.0.0/8, separated by semicolons.",
         has_effect=False,
         maximum=8192,
+        unemulated=_NO_FILTERS._replace(is_harmless=lambda rules: allows_everything(str(rules))),
     )
 
     @property

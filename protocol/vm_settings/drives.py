@@ -4,8 +4,13 @@ import enum
 import re
 from dataclasses import dataclass
 
+from protocol.vm_settings.adapters import without_effect
+from protocol.vm_settings.unemulated import Unemulated
+
 IDE_CONTROLLERS, SCSI_CONTROLLERS_MAX = 2, 4
 ISO_CHARS_MAX = 260
+IOPS_MAX = 10**9
+_NO_QOS = Unemulated("a lab has no storage QoS", "give the storage network a rate")
 
 
 class Bus(enum.Enum):
@@ -66,13 +71,20 @@ def parse_slot(text: str) -> SlotChoice:
 
 @dataclass(frozen=True, slots=True)
 class HardDrive:
-    """Where a virtual disk is attached. Its settings are only stored."""
+    """Where a virtual disk is attached."""
 
     slot: Slot
-    minimum_iops: int = 0
-    maximum_iops: int = 0
-    qos_policy_id: str = ""
-    persistent_reservations: bool = False
+    minimum_iops: int = without_effect(0, "Minimum IOPS", maximum=IOPS_MAX, unemulated=_NO_QOS)
+    maximum_iops: int = without_effect(0, "Maximum IOPS", maximum=IOPS_MAX, unemulated=_NO_QOS)
+    qos_policy_id: str = without_effect(
+        "",
+        "QoS policy",
+        maximum=36,
+        unemulated=_NO_QOS._replace(is_harmless=lambda id: not str(id).strip("0-")),
+    )
+    persistent_reservations: bool = without_effect(
+        False, "Persistent reservations", unemulated=Unemulated("VMs cannot share a disk")
+    )
 
 
 @dataclass(frozen=True, slots=True)

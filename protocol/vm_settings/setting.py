@@ -1,14 +1,16 @@
 """The description of one VM setting."""
 
 import enum
+from collections.abc import Mapping
 from typing import NamedTuple
 
 from protocol.names import PAGE_BYTES
 from protocol.schema import INT_MAX
+from protocol.vm_settings.unemulated import Unemulated
 from protocol.windows.personalities import Personality
 
 Value = bool | int | str
-ONLY_STORED = "Only stored: it has no effect."
+DESCRIPTIVE = "Descriptive: nothing in a lab depends on it."
 
 
 class Kind(enum.Enum):
@@ -38,7 +40,9 @@ class VmSetting(NamedTuple):
     - `default`: None if a new VM must be given a value.
     - `minimum`, `maximum`: the range of a number or size, or the length of a text.
     - `choices`: the values of a choice, which users may write in any case.
-    - `has_effect`: hvlab acts on it. Otherwise it is only stored, and `description` says so.
+    - `has_effect`: hvlab acts on it.
+    - `unemulated`: why hvlab refuses values that would have an effect on Windows. A setting with
+      neither is descriptive. `description` tells users which it is.
     - `page`: its page in the console's Settings dialog.
     - `since`, `generation`: the first release that has it, and the only generation of VMs that has
       it, if any. They decide whether that dialog shows it, and not whether it is accepted.
@@ -57,13 +61,23 @@ class VmSetting(NamedTuple):
     is_exported: bool = True
     choices: tuple[str, ...] = ()
     has_effect: bool = False
+    unemulated: Unemulated | None = None
     since: Personality = Personality.R2008
     generation: int | None = None
 
     @property
+    def caveat(self) -> str:
+        """A sentence on what hvlab does not do with the setting, or an empty string."""
+        if self.has_effect:
+            return ""
+        if self.unemulated is None:
+            return DESCRIPTIVE
+        scope = " for a Linux guest" if self.unemulated.only_linux else ""
+        return f"Not emulated{scope}, because {self.unemulated.reason}: {self.unemulated.remedy}."
+
+    @property
     def description(self) -> str:
-        """The text for users: `help`, and a mark if the setting is only stored."""
-        return self.help if self.has_effect else f"{self.help} {ONLY_STORED}"
+        return f"{self.help} {self.caveat}".rstrip()
 
     @property
     def option(self) -> str:
@@ -100,3 +114,27 @@ class VmSetting(NamedTuple):
         return next(
             (option for option in self.choices if option.lower() == str(word).lower()), word
         )
+
+
+def unemulated_change(
+    table: Mapping[str, VmSetting],
+    new: Mapping[str, Value],
+    old: Mapping[str, Value] | None = None,
+    *,
+    is_linux: bool = False,
+) -> tuple[str, str] | None:
+    """Return the name of a setting whose new value hvlab cannot apply, and the refusal.
+
+    A value that does not change is accepted, so that what an earlier release stored stays usable.
+    """
+    for name, value in new.items():
+        setting = table.get(name)
+        if setting is None or setting.unemulated is None:
+            continue
+        if setting.unemulated.only_linux and not is_linux:
+            continue
+        if value in (setting.default, (old or {}).get(name)):
+            continue
+        if message := setting.unemulated.refusal(name, value):
+            return name, message
+    return None

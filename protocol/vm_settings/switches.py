@@ -3,7 +3,7 @@
 from dataclasses import dataclass, replace
 
 from protocol.vm_settings.adapter_list import settings_of
-from protocol.vm_settings.adapters import Adapter, setting
+from protocol.vm_settings.adapters import NO_SHAPING, Adapter, setting
 
 EXTERNAL, INTERNAL, PRIVATE = SWITCH_TYPES = "External", "Internal", "Private"
 
@@ -40,9 +40,15 @@ class Switch:
         "Bit/s reserved for other traffic.",
         has_effect=False,
         maximum=10**12,
+        unemulated=NO_SHAPING,
     )
     default_flow_weight: int = setting(
-        0, "Default weight", "Weight of other traffic.", has_effect=False, maximum=100
+        0,
+        "Default weight",
+        "Weight of other traffic.",
+        has_effect=False,
+        maximum=100,
+        unemulated=NO_SHAPING,
     )
     changed_adapters: tuple[Adapter, ...] = ()
     """The node's adapters on a shared switch, once they differ from the one that it came with."""

@@ -7,12 +7,17 @@ from typing import Any, TypeVar
 from protocol.names import VmSpec
 from protocol.vm_settings.drives import SCSI_CONTROLLERS_MAX
 from protocol.vm_settings.setting import Kind, Value, VmSetting, When
+from protocol.vm_settings.unemulated import Unemulated
 from protocol.windows.personalities import VM_VERSIONS, Personality
 
 _Value = TypeVar("_Value", bool, int, str)
 LINUX_PROCESSORS_MAX = 64
 _DYNAMIC_BYTES_MAX = 240 << 40
 _KINDS = {bool: Kind.FLAG, int: Kind.NUMBER, str: Kind.TEXT}
+_NO_SCHEDULER = Unemulated("all VMs share this machine's processors on equal terms")
+_PLAIN_PROCESSORS = Unemulated(
+    "its processors are plain cores of one NUMA node, with a fixed set of features", only_linux=True
+)
 
 
 def stored(default: _Value, label: str, help: str, changes: When, **more: Any) -> _Value:
@@ -41,7 +46,17 @@ def _service(label: str, effect: str = "", default: bool = True, **more: Any) ->
 
 def _com_pipe(number: int) -> str:
     help = f"The named pipe of COM port {number}."
-    return stored("", f"COM {number} pipe", help, When.ALWAYS, page="Management", maximum=256)
+    return stored(
+        "",
+        f"COM {number} pipe",
+        help,
+        When.ALWAYS,
+        page="Management",
+        maximum=256,
+        unemulated=Unemulated(
+            "a lab has no named pipes", "use `hvlab vm console`", only_linux=True
+        ),
+    )
 
 
 def _com_debugger(number: int) -> bool:
@@ -51,7 +66,7 @@ def _com_debugger(number: int) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class StoredSettings:
-    """The settings that the coordinator records, and that do not affect how a VM runs.
+    """The settings that the coordinator keeps in the VM's row, outside its specification.
 
     A field's name is a key in the VM's row and in exports, so it must never change.
     """
@@ -99,14 +114,17 @@ class StoredSettings:
         When.ALWAYS,
         page="Processor",
         maximum=100,
+        unemulated=_NO_SCHEDULER,
     )
     processor_limit: int = stored(
         100,
         "Processor limit",
-        "Percentage of its processors that the VM may use.",
+        "Percentage of the time for which its processors may run. 0 is refused.",
         When.ALWAYS,
         page="Processor",
         maximum=100,
+        has_effect=True,
+        unemulated=Unemulated("a guest needs some time to run", "give 1 to 100", is_harmless=bool),
     )
     processor_weight: int = stored(
         100,
@@ -116,6 +134,7 @@ class StoredSettings:
         page="Processor",
         minimum=1,
         maximum=10_000,
+        unemulated=_NO_SCHEDULER,
     )
     processor_demand: int = stored(
         0,
@@ -152,6 +171,7 @@ class StoredSettings:
         page="Processor",
         maximum=64,
         since=Personality.V2016,
+        unemulated=_PLAIN_PROCESSORS._replace(is_harmless=lambda threads: threads == 0),
     )
     processors_per_numa_node: int = stored(
         64,
@@ -162,6 +182,9 @@ class StoredSettings:
         minimum=1,
         maximum=2048,
         since=Personality.V2012,
+        unemulated=_PLAIN_PROCESSORS._replace(
+            is_harmless=lambda count: int(count) >= LINUX_PROCESSORS_MAX
+        ),
     )
     numa_nodes_per_socket: int = stored(
         1,
@@ -180,6 +203,7 @@ class StoredSettings:
         When.OFF,
         page="Processor",
         since=Personality.V2016,
+        unemulated=_PLAIN_PROCESSORS,
     )
     older_systems_compatible: bool = stored(
         False,
@@ -187,6 +211,7 @@ class StoredSettings:
         "Limit the processor features for systems such as Windows NT.",
         When.OFF,
         page="Processor",
+        unemulated=_PLAIN_PROCESSORS,
     )
     host_resource_protection: bool = stored(
         False,
@@ -195,22 +220,25 @@ class StoredSettings:
         When.ALWAYS,
         page="Processor",
         since=Personality.V2016,
+        unemulated=Unemulated("no guest is throttled for its activity", "set processor_limit"),
     )
     start_action: str = stored(
         "Default",
         "Automatic start action",
-        "What the VM does when its node starts.",
+        "What a VM that is not clustered does when its node starts. Default is StartIfRunning.",
         When.ALWAYS,
         page="Management",
         choices=("Default", "Nothing", "StartIfRunning", "Start"),
+        has_effect=True,
     )
     start_delay_s: int = stored(
         0,
         "Startup delay",
-        "Seconds to wait before an automatic start.",
+        "Seconds that a VM that is not clustered waits before that start.",
         When.ALWAYS,
         page="Management",
         maximum=999_999_999,
+        has_effect=True,
     )
     stop_action: str = stored(
         "Default",
@@ -328,6 +356,7 @@ class StoredSettings:
         page="Processor",
         kind=Kind.MEMORY,
         since=Personality.V2012,
+        unemulated=_PLAIN_PROCESSORS,
     )
     heartbeat_service: bool = _service("Heartbeat", "notice a guest that hangs")
     shutdown_service: bool = _service("Operating system shutdown", "let the host shut it down")
@@ -352,14 +381,16 @@ class StoredSettings:
         When.ALWAYS,
         page="Checkpoints",
         since=Personality.V2019,
+        unemulated=Unemulated("a start takes no checkpoint", "take one before the start"),
     )
     checkpoint_path: str = stored(
         "",
         "Checkpoint file location",
-        "Folder for checkpoints. Their files are always in the VM's folder.",
+        "Folder for checkpoints. Empty for the VM's own.",
         When.ALWAYS,
         page="Checkpoints",
         maximum=256,
+        unemulated=Unemulated("checkpoints are always in the VM's folder"),
     )
     generation: int = stored(
         1,
@@ -390,6 +421,12 @@ class StoredSettings:
         When.ALWAYS,
         page="Firmware",
         maximum=4096,
+        unemulated=Unemulated(
+            "it boots only from its kernel or its first disk",
+            "leave it empty, or put IDE first",
+            is_harmless=lambda order: str(order).lstrip().upper().startswith("IDE"),
+            only_linux=True,
+        ),
     )
     num_lock: bool = stored(
         False,
@@ -406,6 +443,7 @@ class StoredSettings:
         When.OFF,
         page="Firmware",
         generation=2,
+        unemulated=Unemulated("nothing checks its kernel's signature", only_linux=True),
     )
     secure_boot_template: str = stored(
         "MicrosoftWindows",
@@ -454,6 +492,11 @@ class StoredSettings:
         maximum=SCSI_CONTROLLERS_MAX,
         has_effect=True,
     )
+
+    @property
+    def running_percent(self) -> int:
+        """The processor limit in force. Earlier releases accepted 0, and ran such a VM freely."""
+        return self.processor_limit or 100
 
     def values(self) -> dict[str, Value]:
         return {setting.name: getattr(self, setting.name) for setting in STORED_SETTINGS}

@@ -14,6 +14,7 @@ LAYERS = (
     "access",
     "config",
     "requests",
+    "unemulated",
     "store",
     "events",
     "actions",

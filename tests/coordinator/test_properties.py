@@ -18,8 +18,6 @@ from tests.coordinator.driver import World, formed
 RANGES = [
     ("SameSubnetDelay", 250, 2000),
     ("SameSubnetThreshold", 3, 120),
-    ("CrossSubnetDelay", 250, 4000),
-    ("CrossSubnetThreshold", 3, 120),
     ("QuorumArbitrationTimeMax", 1, 3600),
     ("QuorumGraceTime", 0, 3600),
     ("AddEvictDelay", 0, 600),
@@ -55,6 +53,36 @@ def test_property_accepts_range_limits_and_refuses_values_outside(
         assert (answer.status, answer.code) == (422, "out-of-range")
         assert "(5913)" in answer.message
     assert world.row("cluster") == before
+
+
+@pytest.mark.parametrize(
+    ("name", "value", "code"),
+    [
+        ("CrossSubnetDelay", 4000, "not-emulated"),
+        ("CrossSubnetDelay", 4001, "out-of-range"),
+        ("CrossSubnetThreshold", 120, "not-emulated"),
+        ("CrossSubnetThreshold", 2, "out-of-range"),
+        ("ClusSvcRegroupStageTimeout", 9, "not-emulated"),
+    ],
+)
+def test_property_that_is_not_emulated_is_refused_with_its_whole_request(name, value, code):
+    world = formed()
+    before = world.row("cluster")
+
+    answer = world.ask(SetProperties((("AddEvictDelay", 1), (name, value))))
+
+    assert answer.code == code
+    assert name in answer.message
+    assert world.row("cluster") == before
+
+
+def test_cross_subnet_property_takes_its_default_and_the_value_that_applies_to_all_routes():
+    world = formed()
+    both = SetProperties((("CrossSubnetThreshold", 20), ("SameSubnetThreshold", 20)))
+
+    assert isinstance(world.ask(both), Accepted)
+    world.after(30)
+    assert isinstance(world.ask(SetProperty("CrossSubnetThreshold", 5)), Accepted)
 
 
 def test_setting_several_properties_is_atomic() -> None:

@@ -30,6 +30,15 @@ def _sample(setting):
 
 
 SAMPLES = {name: CHOSEN.get(name, _sample(setting)) for name, setting in SETTINGS.items()}
+REFUSED = {
+    name
+    for name, setting in SETTINGS.items()
+    if setting.unemulated and not setting.unemulated.only_linux
+    if setting.unemulated.refusal(name, SAMPLES[name])
+}
+"""The settings whose sample no VM can be given."""
+
+ACCEPTED = SAMPLES | {name: SETTINGS[name].default for name in REFUSED}
 
 
 def options(values):

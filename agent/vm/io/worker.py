@@ -28,7 +28,7 @@ from agent.storage.vdisk.io.ring import Ring
 from agent.vm.holds import may_run
 from agent.vm.io.control_block import Command, ControlBlock, LeasePage, WorkerState
 from agent.vm.io.fill import fill_memory
-from agent.vm.throttle import CpuThrottle
+from agent.vm.throttle import CpuThrottle, withheld_share
 from protocol.errors import ClusterError
 from protocol.io.realtime import THIS_THREAD, unboost
 from protocol.names import Hold, VmSpec
@@ -266,7 +266,8 @@ class Worker:
             if command.sequence != acked_sequence:
                 self._reply(command, WorkerState.RUNNING, now_ns)
                 acked_sequence = command.sequence
-            running_s = throttle.advance(now_ns, control.throttle)
+            share = withheld_share(control.throttle, self._config.spec.processor_limit)
+            running_s = throttle.advance(now_ns, share)
             for part in self._parts:
                 part.accrue(running_s)
             if throttle.is_open:

@@ -7,7 +7,7 @@ by a hot plug, and removed by `move_cleanup`, so a crash leaves nothing half don
 from dataclasses import dataclass, replace
 from typing import Any
 
-from coordinator import hot_plug, preconditions
+from coordinator import hot_plug, preconditions, unemulated
 from coordinator.drives import firmware, slots
 from coordinator.eventlog import entries
 from coordinator.requests import Declined, Request
@@ -40,6 +40,7 @@ from protocol.naming import file_key, has_file, has_suffix, resolve, same_file
 from protocol.suggestions import unknown_name_message
 from protocol.units import exact_size
 from protocol.vm_files import disk_extension, initial_bytes, is_vhdx
+from protocol.vm_settings.adapter_list import HARD_DRIVE_SETTINGS
 from protocol.vm_settings.drives import ANY_SLOT, HardDrive, Slot, SlotChoice
 from protocol.vm_settings.setting import Value
 from protocol.workload import check_workload_disks
@@ -369,6 +370,8 @@ class AddVmDiskPlan(Operation[AddVmDisk]):
         drives = [*slots.hard_drives(vm.spec, vm.settings), drive]
         spec = slots.with_hard_drives(changed.spec, vm.settings, drives)
         if refusal := firmware.check(spec, vm.settings) or _check_in_reach(core_state, vm, spec):
+            return refusal
+        if refusal := unemulated.check(HARD_DRIVE_SETTINGS, drive):
             return refusal
         changed = firmware.with_drives(replace(changed, spec=vm.spec), spec)
         rollback = Rollback(vm.spec, vm.settings, detached=vhd if self.body.path else None)

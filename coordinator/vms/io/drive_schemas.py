@@ -26,10 +26,10 @@ class SlotFields(Body):
 
 
 class HardDriveFields(SlotFields):
-    minimum_iops: Iops | None = Field(None, description="0 to 1000000000; only stored")
-    maximum_iops: Iops | None = Field(None, description="0 (no limit) to 1000000000; only stored")
-    qos_policy_id: Guid | None = Field(None, description="a GUID, or empty for none; only stored")
-    persistent_reservations: bool | None = Field(None, description="true or false; only stored")
+    minimum_iops: Iops | None = Field(None, description="0 to 1000000000; not emulated")
+    maximum_iops: Iops | None = Field(None, description="0 (no limit) to 1000000000; not emulated")
+    qos_policy_id: Guid | None = Field(None, description="a GUID, or empty for none; not emulated")
+    persistent_reservations: bool | None = Field(None, description="true or false; not emulated")
 
     @property
     def settings(self) -> tuple[tuple[str, Value], ...]:

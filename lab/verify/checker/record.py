@@ -407,6 +407,9 @@ class Settings(Line):
 
     drains_cold: bool = False
     starts_itself: bool = False
+    starts_with_node: bool = False
+    """It starts when its node does, even if it was off."""
+
     awaits_others: bool = False
     """It may wait for a preferred owner or for other groups."""
 

@@ -9,7 +9,7 @@ from lab.verify.checker.evidence import Evidence, evidence_on
 from lab.verify.checker.finding import NotCheckable, counterexample
 from lab.verify.checker.outages import find_outages, is_fault_free
 from lab.verify.checker.outside import latest_faults, overload_during
-from lab.verify.checker.record import Event, Guest, Outside, Record, Settings, Span
+from lab.verify.checker.record import Event, Guest, Outside, Program, Record, Settings, Span
 from lab.verify.checker.wishes import State, Wish, find_wishes
 from protocol.event_ids import EventId
 
@@ -51,7 +51,7 @@ def check_guests_stay_stopped(record: Record) -> Iterator[Evidence]:
 def _judge(record: Record, vm: str, wish: Wish, spans: list[tuple[Guest, Span]]) -> Evidence:
     subject = f"{vm} after {wish.origin} at {wish.since_s - record.lab.at:.1f} s"
     events = _later_events(record, vm, wish)
-    until_s = wish.until_s
+    until_s = min(wish.until_s, _start_action_s(record, vm, wish))
     if wish.state is State.HELD:
         endings = (each for each in record.lines_about(vm, Event) if each.id in PAUSE_ENDINGS)
         until_s = min([until_s, *(each.at for each in endings if each.at > wish.asked_s)])
@@ -88,6 +88,19 @@ def _judge(record: Record, vm: str, wish: Wish, spans: list[tuple[Guest, Span]])
     if has_started and wish.state is State.OFF:
         return evidence_on(subject, 0, "requests", missing=f"it came online, but {UNOBSERVED}")
     return evidence_on(subject, 1, "requests")
+
+
+def _start_action_s(record: Record, vm: str, wish: Wish) -> float:
+    """Return the time from which a VM with the start action Start may have started with a node."""
+    if not any(line.starts_with_node for line in record.lines_about(vm, Settings)):
+        return math.inf
+    restarts_s = (
+        outage.line.at
+        for outage in find_outages(record)
+        if isinstance(outage.line, Program)
+        and wish.asked_s - DELIVERY_S < outage.until_s < math.inf
+    )
+    return min(restarts_s, default=math.inf)
 
 
 def _later_events(record: Record, vm: str, wish: Wish) -> list[Event]:

@@ -89,7 +89,7 @@ class CauseRecorder:
         )
         group = self._groups.get(vm["name"])
         if group is None:
-            return line
+            return replace(line, starts_with_node=vm["start_action"] == "Start")
         resources = group["resources"]
         machine = next(each["settings"] for each in resources if each["type"] == "Virtual Machine")
         settings = group["settings"]

@@ -95,7 +95,7 @@ class SimAgent:
             actions.Log: self._log,
             **self.postcopy.handlers(),
             **saved.handlers(self),
-            ApplySpec: lambda order: self.feed(SpecApplied(order.vm, order.revision)),
+            ApplySpec: self._apply_spec,
             RunSteps: lambda order: self.call_later(0.01, self.feed, StepsRan(order.job)),
         }
         san = self.cluster.san
@@ -219,6 +219,11 @@ class SimAgent:
 
     # ---- membership and witness
 
+    def _apply_spec(self, order: ApplySpec) -> None:
+        if (worker := self.vms.worker(order.vm)) is not None:
+            worker.set_processor_limit(order.spec.processor_limit)
+        self.feed(SpecApplied(order.vm, order.revision))
+
     def _persist(self, action: actions.Persist) -> None:
         self.cluster.checker.on_persist(self.node, self.machine.disk, action.record)
         self.machine.disk = action.record
@@ -291,9 +296,9 @@ class SimAgent:
         kept = self.vms.detach(guest.vm for guest in action.kept)
         self.machine.kill(spared=[vm.worker for vm in kept])
         if kept:
-            self.machine.start(action, kept)
+            self.machine.start(action, kept, rejoins=True)
         else:
-            self.cluster.world.after(0.2, self.machine.start)
+            self.cluster.world.after(0.2, lambda: self.machine.start(rejoins=True))
 
     def _log(self, action: actions.Log) -> None:
         self.cluster.log_verbose(f"{self.incarnation}: {action.text}")

@@ -6,9 +6,10 @@ Page 0 holds the step count. After `s` steps over `n` data pages each holds `s /
 """
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from agent.vm.holds import may_run
+from agent.vm.throttle import withheld_share
 from lab.verify.simulation.world import Clock, World
 from protocol.names import PAGE_BYTES, AttemptId, Epoch, Hold, Incarnation, VmName, VmSpec
 
@@ -181,9 +182,8 @@ class SimWorker:
                     now, max(self.advanced_to_s, self.clock.to_world_time(self.lease.end_s))
                 )
             if not self.frozen:
-                self.pending_steps += (
-                    (until - self.advanced_to_s) * self.rate * (1.0 - self.throttle)
-                )
+                pace = 1.0 - withheld_share(self.throttle, self.spec.processor_limit)
+                self.pending_steps += (until - self.advanced_to_s) * self.rate * pace
                 if self.pending_steps >= 1.0:
                     count = int(self.pending_steps)
                     self.pending_steps -= count
@@ -245,6 +245,10 @@ class SimWorker:
         """Take `share` (0 to 1) of the guest's CPU time from now on."""
         self.advance()
         self.throttle = share
+
+    def set_processor_limit(self, percent: int) -> None:
+        self.advance()
+        self.spec = replace(self.spec, processor_limit=percent)
 
     def freeze(self) -> None:
         self.advance()

@@ -49,6 +49,7 @@ class SimMachine:
         self.workers: list[SimWorker] = []
         """Every worker process on this machine, including orphans."""
 
+        self._boot = 0
         self.workers_frozen = False
         self.storage_failures_left = 0
         """How many of the next storage handovers (S10) to this machine fail."""
@@ -69,11 +70,20 @@ class SimMachine:
         )
         self.config = cluster.configure_agent(default)
 
-    def start(self, ended: actions.Rejoin | None = None, kept: Sequence[SimVm] = ()) -> None:
+    def start(
+        self,
+        ended: actions.Rejoin | None = None,
+        kept: Sequence[SimVm] = (),
+        *,
+        rejoins: bool = False,
+    ) -> None:
         """Start a new agent incarnation unless one is running. It inherits the VMs in `kept`."""
         if self.agent is None:
             self.start_count += 1
-            self.agent = SimAgent(self, Incarnation(f"{self.node}-{self.start_count}"))
+            if not rejoins:
+                self._boot = self.start_count
+            suffix = f".{self.start_count}" if rejoins else ""
+            self.agent = SimAgent(self, Incarnation(f"{self.node}-{self._boot}{suffix}"))
             self.cluster.log(f"{self.node} starts as {self.agent.incarnation}")
             if ended is not None:
                 alive = {vm.order.vm for vm in kept}

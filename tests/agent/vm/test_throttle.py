@@ -1,6 +1,6 @@
 import pytest
 
-from agent.vm.throttle import PERIOD_S, CpuThrottle
+from agent.vm.throttle import PERIOD_S, CpuThrottle, withheld_share
 
 SECOND_NS = 1_000_000_000
 
@@ -58,3 +58,11 @@ def test_throttle_debt_is_bounded_after_worker_freeze() -> None:
     turns.advance(60 * SECOND_NS, 0.99)
 
     assert turns.opens_in_s < 3.0
+
+
+@pytest.mark.parametrize(
+    ("throttle", "limit", "running"),
+    [(0.0, 100, 1.0), (0.0, 25, 0.25), (0.3, 100, 0.7), (0.5, 40, 0.2), (0.99, 2, 0.01)],
+)
+def test_throttle_takes_its_share_of_what_the_limit_leaves(throttle, limit, running):
+    assert 1 - withheld_share(throttle, limit) == pytest.approx(running)

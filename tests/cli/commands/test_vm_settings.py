@@ -10,7 +10,7 @@ from cli.commands.vm.setting_options import setting_options
 from cli.errors import EXIT_OK, EXIT_USAGE
 from protocol.vm_settings.adapter_list import ADAPTER_SETTINGS
 from protocol.vm_settings.host import HOST_SETTINGS
-from protocol.vm_settings.setting import ONLY_STORED, Kind
+from protocol.vm_settings.setting import DESCRIPTIVE, Kind
 from protocol.vm_settings.switches import SWITCH_SETTINGS
 from protocol.vm_settings.table import DEFAULT_SETTINGS, SETTINGS, STORED_SETTINGS, StoredSettings
 from tests.cli.invocation import call
@@ -67,18 +67,22 @@ def test_import_refuses_an_unknown_or_empty_setting(api, tmp_path, settings, nam
 @pytest.mark.parametrize(
     ("table", "real", "stored"),
     [
-        (SETTINGS, "dynamic_memory", "start_action"),
+        (SETTINGS, "start_action", "processor_weight"),
         (HOST_SETTINGS, "migration_enabled", "numa_spanning"),
         (ADAPTER_SETTINGS, "vlan_id", "dhcp_guard"),
         (SWITCH_SETTINGS, "type", "bandwidth_mode"),
     ],
 )
-def test_help_marks_exactly_the_settings_that_are_only_stored(table, real, stored):
+def test_help_marks_exactly_the_settings_without_an_effect(table, real, stored):
     app = typer.Typer(add_completion=False)
     app.command("set")(setting_options(table.values())(lambda **settings: None))
 
     options = typer.main.get_command(app).params
-    marked = {option.name for option in options if ONLY_STORED in option.help}
+    marked = {
+        option.name
+        for option in options
+        if DESCRIPTIVE in option.help or "Not emulated" in option.help
+    }
 
     assert marked == {name for name, setting in table.items() if not setting.has_effect}
     assert marked & {real, stored} == {stored}

@@ -4,7 +4,6 @@ import re
 
 from playwright.sync_api import expect
 
-from protocol.vm_settings.setting import ONLY_STORED
 from tests.console.driver import open_console, running_lab
 
 TOPOLOGY = """\
@@ -29,7 +28,7 @@ def test_settings_show_all_their_pages_and_a_banner_counts_down_an_isolation(bro
         for tab in ui.dialog.get_by_role("tab").all():
             expect(tab).to_be_in_viewport(ratio=1)
         ui.dialog.get_by_role("tab", name="Checkpoints").click()
-        expect(ui.dialog.get_by_text(ONLY_STORED)).to_have_count(2)
+        expect(ui.dialog.get_by_text("Not emulated")).to_have_count(2)
         ui.finish("Cancel")
 
         lab.data("fault", "kill", "node3")

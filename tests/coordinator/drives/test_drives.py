@@ -20,6 +20,7 @@ from tests.coordinator.builders import spec
 from tests.coordinator.storage.clusters import SQL, V1, A, shared
 
 SIZE = 1 << 20
+NO_POLICY = (("qos_policy_id", "00000000-0000-0000-0000-000000000000"),)
 
 
 def slot(text):
@@ -107,6 +108,8 @@ def test_removing_a_drive_by_slot_leaves_a_gap_that_the_next_disk_fills():
             SetDrive(SQL, slot("IDE:0:0"), settings=(("minimum_iops", 9), ("maximum_iops", 8))),
             "bad-drive",
         ),
+        (SetDrive(SQL, slot("IDE:0:0"), settings=(("maximum_iops", 8),)), "not-emulated"),
+        (AddVmDisk(SQL, SIZE, settings=(("persistent_reservations", True),)), "not-emulated"),
         (RemoveScsiController(SQL, 0), "slot-in-use"),
         (RemoveScsiController(SQL, 1), "unknown-controller"),
         (SetVm(SQL, {"scsi_controllers": 0}), "bad-drive"),
@@ -166,10 +169,10 @@ def test_drive_that_gets_another_disk_keeps_its_place_and_the_old_file():
     vm = Vm(disks=2)
     vm.do(CreateVhd("Volume1/new.vhd", SIZE))
 
-    vm.do(SetDrive(SQL, slot("IDE:0:0"), path="Volume1/new.vhd", settings=(("maximum_iops", 5),)))
+    vm.do(SetDrive(SQL, slot("IDE:0:0"), path="Volume1/new.vhd", settings=NO_POLICY))
 
     first, second = vm.row.spec.disks
-    assert (first.path, first.drive) == ("new.vhd", HardDrive(slot("IDE:0:0"), maximum_iops=5))
+    assert (first.path, first.drive) == ("new.vhd", HardDrive(slot("IDE:0:0"), **dict(NO_POLICY)))
     assert second.path == "sql01/disk2.vhd"
     detached = vm.world.core.state.cache.detached_vhds.values()
     assert [vhd.path for vhd in detached] == ["sql01/disk1.vhd"]
@@ -181,7 +184,7 @@ def test_running_vm_takes_a_disc_and_stored_settings_but_no_other_drives():
     vm.world.after(2)
 
     vm.do(SetDrive(SQL, None, path="/srv/a.iso"))
-    vm.do(SetDrive(SQL, slot("IDE:0:0"), settings=(("maximum_iops", 5),)))
+    vm.do(SetDrive(SQL, slot("IDE:0:0"), settings=NO_POLICY))
 
     assert vm.row.spec.dvds == (DvdDrive(slot("IDE:1:0"), "/srv/a.iso"),)
     for request in (

@@ -149,7 +149,7 @@ def test_member_is_upgraded_in_place_only_when_drained_and_only_to_the_next_rele
 
 def test_level_update_adds_the_new_properties_and_keeps_the_others():
     world = mixed(R2012, V2016, V2016, V2016, None)
-    accepted(world, SetProperties((("DrainOnShutdown", 0), ("CrossSubnetThreshold", 7))))
+    accepted(world, SetProperties((("DrainOnShutdown", 0), ("AddEvictDelay", 7))))
     add_vm(world, "sql01", "a")
     before = properties(world)
     accepted(world, UpdateFunctionalLevel(dry_run=True))

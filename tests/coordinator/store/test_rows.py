@@ -109,7 +109,7 @@ VM = VmRow(
     saves=True,
     transfer=Transfer(2, "/srv", True, NODE, INCARNATION, 1.5, Outcome.FAILED, "no room", 3.5),
     clustered=False,
-    settings=StoredSettings(notes="n", processor_count=2),
+    settings=StoredSettings(notes="n", processor_count=2, start_action="Start"),
     checkpoint_clock_steps=((7, 60.0),),
     created_at=0.5,
     started_at=2.5,
@@ -120,6 +120,7 @@ VM = VmRow(
     carried_steps=7,
     arrived_epoch=Epoch(3),
     powered_off_epoch=Epoch(2),
+    seen_boot=(NODE, INCARNATION),
     paused=True,
     assigned_bytes=4096,
     configuration=ResourceState.FAILED,
@@ -135,6 +136,7 @@ VM = VmRow(
         Worker(NODE, INCARNATION, Epoch(4), False),
     ),
 )
+DELAYED_VM = replace(VM, on=False, starts_at=9.5)
 QUEUED = QueuedRow(
     AttemptId(4),
     VmName("sql01"),
@@ -173,6 +175,7 @@ ROWS: list[Any] = [
         keeps_offline=True,
     ),
     VM,
+    DELAYED_VM,
     ATTEMPT,
     replace(ATTEMPT, predicted=None),
     QUEUED,
@@ -210,7 +213,8 @@ def test_fields_missing_from_older_rows_get_defaults(row: Any, later: set[str]) 
 def test_the_samples_leave_no_field_at_its_default(row: Any) -> None:
     for field in dataclasses.fields(row):
         if field.default is not dataclasses.MISSING:
-            assert getattr(row, field.name) != field.default, field.name
+            sample = DELAYED_VM if field.name == "starts_at" else row
+            assert getattr(sample, field.name) != field.default, field.name
 
 
 def test_view_is_committed_only_if_it_equals_held_view() -> None:

@@ -15,9 +15,10 @@ from protocol.vm_settings.setting import When
 from protocol.vm_settings.table import DEFAULT_SETTINGS, STORED_SETTINGS, StoredSettings
 from tests.coordinator.builders import spec
 from tests.coordinator.storage.clusters import SQL, A, shared
-from tests.support.vm_settings import SAMPLES
+from tests.support.vm_settings import ACCEPTED, REFUSED, SAMPLES
 
 SAMPLE = StoredSettings.read(SAMPLES | {"version": "3.1"})  # that of 2008 R2
+CREATABLE = StoredSettings.read(ACCEPTED | {"version": "3.1"})
 
 
 def world_with_vm(start, settings=DEFAULT_SETTINGS):
@@ -47,7 +48,10 @@ def test_setting_of_a_running_vm_changes_only_if_the_table_allows_it(setting):
     answer = world.ask(SetVm(SQL, change))
 
     stored = VmRow.read(world.row(f"vm/{SQL}")).settings.changed()
-    if setting.changes is When.ALWAYS:
+    if setting.name in REFUSED:
+        assert answer.code == "not-emulated"
+        assert stored == own
+    elif setting.changes is When.ALWAYS:
         assert stored == own | change
     elif setting.changes is When.AT_CREATION:
         assert (answer.code, stored) == ("fixed-setting", {})
@@ -57,7 +61,7 @@ def test_setting_of_a_running_vm_changes_only_if_the_table_allows_it(setting):
 
 @pytest.mark.parametrize("is_understood", [True, False])
 def test_export_order_has_the_settings_only_if_the_agent_understands_them(is_understood):
-    world = world_with_vm(start=False, settings=SAMPLE)
+    world = world_with_vm(start=False, settings=CREATABLE)
     for agent in world.core._context.state.agents:
         agent.hello = replace(agent.hello, exports_settings=is_understood)
 
@@ -66,7 +70,7 @@ def test_export_order_has_the_settings_only_if_the_agent_understands_them(is_und
 
     sent = world.sent(TransferFiles)[-1].message.settings
     assert {name: json.loads(value) for name, value in sent} == (
-        SAMPLE.exported() if is_understood else {}
+        CREATABLE.exported() if is_understood else {}
     )
 
 
@@ -78,4 +82,4 @@ def test_processor_reserve_above_the_limit_is_refused_for_a_new_and_an_existing_
     created = world.ask(CreateVm("other", spec(), A, False, local=True, settings=settings))
 
     assert (changed.code, created.code) == ("bad-setting", "bad-setting")
-    assert isinstance(world.ask(SetVm(SQL, {"processor_reserve": 20})), Accepted)
+    assert world.ask(SetVm(SQL, {"processor_reserve": 20})).code == "not-emulated"

@@ -63,8 +63,8 @@ EDITS = [
     Edit({"vms:web:disks": [{"size": "1MiB"}]}, "vm add-disk web 1MiB"),
     Edit({"vms:web:notes": "mine"}, "vm set web --notes mine"),
     Edit(
-        {"vms:web:adapters": [{"switch": "dmz", "dhcp_guard": True}]},
-        "vm set-adapter web 1 --switch dmz --dhcp-guard on",
+        {"vms:web:adapters": [{"switch": "dmz", "mac_spoofing": True}]},
+        "vm set-adapter web 1 --switch dmz --mac-spoofing on",
     ),
     Edit({"vms:cold:disks": [{"size": "2MiB"}]}, "vm remove-disk cold 1"),
     Edit({"vms:cold:node": "hv1"}, "group move cold --to hv1"),

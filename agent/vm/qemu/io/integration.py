@@ -6,6 +6,7 @@ from pathlib import Path
 
 from agent.vm.io.instance import VmInstance
 from agent.vm.qemu.integration import LINE_BYTES_MAX
+from agent.vm.throttle import withheld_share
 from protocol.messages.power import NO_CONTACT, GuestReport
 
 
@@ -18,7 +19,7 @@ def sample_services(vm: VmInstance) -> GuestReport | None:
         return None if vm.services.report == NO_CONTACT else vm.services.report
     line = os.pread(vm.memory.fd, LINE_BYTES_MAX, 0)
     waited_s = _run_queue_wait_s(worker.qemu_pid)
-    throttle = 1.0 if worker.is_frozen else worker.throttle
+    throttle = 1.0 if worker.is_frozen else withheld_share(worker.throttle, vm.spec.processor_limit)
     return vm.services.sample(line, worker.steps / 1000, waited_s, throttle)
 
 

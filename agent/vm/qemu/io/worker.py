@@ -44,7 +44,7 @@ from agent.vm.qemu.io.process import QemuProcess
 from agent.vm.qemu.io.services import GuestServices
 from agent.vm.qemu.io.state_transfer import StateTransfer
 from agent.vm.qemu.program_exit import describe_exit
-from agent.vm.throttle import CpuThrottle
+from agent.vm.throttle import CpuThrottle, withheld_share
 from linux_image.runtime import EXIT_RECORD, read_exit
 from protocol.errors import ClusterError, Refused
 from protocol.io.clock import WallClockWatch
@@ -102,6 +102,7 @@ class QemuWorker:
         self._monitor = self._qemu.monitor
         for device in self._devices:
             device.on_spawned()
+        self._processor_limit = config.spec.processor_limit
         self._ran_ns = 0
         self._margin_s = 0.0
         self._has_state = config.boot
@@ -244,12 +245,15 @@ class QemuWorker:
                 ping, ping_s = self._monitor.send("query-status"), now_ns / 1e9
             if ping.is_answered or not is_ping_due or is_frozen:
                 self._ran_ns += now_ns - last_ns
-            last_ns, share = now_ns, self._control.throttle
+            last_ns = now_ns
+            share = withheld_share(self._control.throttle, self._processor_limit)
             throttle.advance(now_ns, share)
             self._qemu.set_frozen(is_frozen or not throttle.is_open)
             self._control.set_frozen(is_frozen)
             self._control.write_progress(self._steps, 0, now_ns)
-            self._poll(max(throttle.opens_in_s, _THROTTLED_POLL_S) if share else _POLL_S)
+            # The throttle would not count all of a longer sleep.
+            sleep_s = min(max(throttle.opens_in_s, _THROTTLED_POLL_S), _POLL_S)
+            self._poll(sleep_s if share else _POLL_S)
 
     def _write_ram(self, offset: int, data: bytes) -> None:
         self._qemu.write_ram(self._control.address, offset, data)
@@ -515,6 +519,7 @@ class QemuWorker:
 
     def _reconfigure(self) -> None:
         spec = self._control.read_spec()
+        self._processor_limit = spec.processor_limit
         are_done = [device.reconfigure(spec) for device in self._devices]
         if all(are_done):
             self._control.set_spec_applied()

@@ -183,6 +183,7 @@ def _has_busy_vm(state: CoreState) -> bool:
     """Return whether a VM is being stopped, saved or moved, or has a job on its files."""
     return any(
         vm.live != vm.on
+        or vm.starts_at is not None
         or state.cache.group(vm.name).move_to is not None
         or vm.is_moving_storage
         or vm.checkpoints.job is not None

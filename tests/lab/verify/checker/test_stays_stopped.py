@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from lab.verify.checker.finding import Verdict
-from lab.verify.checker.record import Event, Load, Span, Wires
+from lab.verify.checker.record import Event, Load, Program, Settings, Span, Wires
 from tests.lab.verify.checker.lines import OBSERVED, asked, done, guest, verdict
 
 KEPT, BROKEN, UNCHECKED = Verdict.KEPT, Verdict.BROKEN, Verdict.NOT_JUDGED
@@ -38,7 +38,12 @@ LOST_WITH_NODE = Event(at=53, id=1069, vm="vm1", since=50)
 STOP = done("stopVm")
 START = done("startVm", at=54)
 PAUSE = done("pauseVm")
+WITH_NODE = Settings(at=1, vm="vm1", starts_with_node=True)
+REBOOT = (Program(at=51, name="node2", does="gone"), Program(at=52, name="node2", does="runs"))
 CASES = {
+    "starts with its node": (boots_again(STOP, WITH_NODE, *REBOOT), KEPT),
+    "starts without its node": (boots_again(STOP, WITH_NODE), BROKEN),
+    "boots with its node, without a start action": (boots_again(STOP, *REBOOT), BROKEN),
     "boots after a stop": (boots_again(STOP), BROKEN),
     "boots after a save": (boots_again(done("saveVm")), BROKEN),
     "boots after its resource stopped": (

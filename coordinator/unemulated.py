@@ -1,0 +1,22 @@
+"""Refuses the values of settings that hvlab cannot apply. The tables of settings declare them."""
+
+from collections.abc import Mapping
+
+from coordinator.requests import Declined
+from protocol.error_codes import ErrorCode
+from protocol.vm_settings.setting import VmSetting, unemulated_change
+
+
+def refusal(message: str) -> Declined:
+    return Declined(ErrorCode.NOT_EMULATED, message, is_lab_limit=True)
+
+
+def check(
+    table: Mapping[str, VmSetting], new: object, old: object = None, *, is_linux: bool = False
+) -> Declined | None:
+    """Decline a change from `old`, or from the defaults, to `new`. Both have the table's fields."""
+    names = [name for name, setting in table.items() if setting.unemulated]
+    values = {name: getattr(new, name) for name in names}
+    before = None if old is None else {name: getattr(old, name) for name in names}
+    change = unemulated_change(table, values, before, is_linux=is_linux)
+    return None if change is None else refusal(change[1])
