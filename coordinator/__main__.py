@@ -17,7 +17,6 @@ import structlog
 import uvloop
 
 from coordinator.config import Network
-from coordinator.history.io.compaction import COMPACTION_INTERVAL_S
 from coordinator.io.api.auth import load_tokens
 from coordinator.io.credentials import etcd_credentials
 from coordinator.io.program import Settings, run
@@ -151,10 +150,10 @@ def build_parser() -> argparse.ArgumentParser:
     add(
         "--etcd-compaction-s",
         type=float,
-        default=COMPACTION_INTERVAL_S,
+        default=0.0,
         metavar="SECONDS",
-        help="the leader compacts revisions older than this in the whole etcd; 0 turns that off, "
-        "for an etcd that is shared with other programs (default: %(default)g)",
+        help="the leader compacts revisions older than this in the whole etcd, also those of "
+        "other programs (default: 0, which leaves compaction to etcd)",
     )
     add(
         "--rotate-logs",

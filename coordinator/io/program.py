@@ -25,7 +25,6 @@ from aiohttp.http import HttpProcessingError
 from coordinator.access import Tokens
 from coordinator.config import CoordinatorConfig, Network
 from coordinator.core import CoordinatorCore
-from coordinator.history.io.compaction import COMPACTION_INTERVAL_S
 from coordinator.history.io.log_rotator import rotating
 from coordinator.io.api.auth import Authenticator
 from coordinator.io.api.request_journal import RequestJournal
@@ -100,7 +99,7 @@ class Settings:
     cluster_secret: ClusterSecret | None = None
     """None accepts any agent."""
 
-    etcd_compaction_s: float = COMPACTION_INTERVAL_S
+    etcd_compaction_s: float = 0.0
     """0 leaves compaction to etcd or its operator."""
 
     log_rotation: LogRotation | None = None

@@ -43,8 +43,7 @@ class ExistingEtcd:
     def access(self) -> EtcdAccess:
         paths = command_lines.file_options(**{name: _etcd_file(name) for name in self.files})
         user = (f"--etcd-user={self.user}",) if self.user else ()
-        # Compaction affects all keys of an etcd, so it is left to whoever runs this one.
-        return EtcdAccess(self.urls, (*paths, *user, "--etcd-compaction-s", "0"))
+        return EtcdAccess(self.urls, (*paths, *user))
 
 
 def write_folders(topology: Topology, root: Path, existing: ExistingEtcd) -> list[Manifest]:

@@ -1,7 +1,7 @@
 """Compacts etcd's history of revisions, which would otherwise grow until its quota is reached.
 
 Compaction drops overwritten and deleted values, never a current one. It applies to the whole etcd,
-so also to the watches of other programs.
+so also to the history and the watches of other programs. That is why it runs only on request.
 """
 
 import asyncio
@@ -13,11 +13,10 @@ from coordinator.store.io.etcd import EtcdStore
 from coordinator.store.io.etcd_gateway import COMPACTION
 from protocol.errors import StoreError, StoreIndefinite
 
-COMPACTION_INTERVAL_S = 300.0
 ALREADY_COMPACTED = "required revision has been compacted"
 REMEDY = (
-    "if etcd forbids it, start etcd with --auto-compaction-retention 5m and the coordinators with "
-    "--etcd-compaction-s 0"
+    "if etcd forbids it, start etcd with --auto-compaction-retention 5m and the coordinators "
+    "without --etcd-compaction-s"
 )
 
 
