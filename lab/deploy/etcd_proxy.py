@@ -1,4 +1,4 @@
-"""Runs an etcd member that only the lab's owner can reach.
+"""Runs an etcd member that only the lab's owner can reach, and no web page in their browser.
 
 etcd cannot check who owns a peer's socket, and its own authentication would need flags on every
 client. So it listens on UNIX sockets in a private folder, and a child process forwards the member's
@@ -18,6 +18,7 @@ from pathlib import Path
 
 import uvloop
 
+from lab.deploy.web_requests import REFUSAL, WebRequestFilter
 from protocol.io.kernel import die_with_parent
 from protocol.io.owner_gate import OwnerGate
 
@@ -90,9 +91,26 @@ async def _forward(
         if gate.admits_transport(client.transport):
             from_etcd, etcd = await asyncio.open_unix_connection(name)
             with contextlib.closing(etcd):
-                requests = asyncio.create_task(_copy(from_client, etcd))
+                requests = asyncio.create_task(_copy_requests(from_client, client, etcd))
                 await _copy(from_etcd, client)
                 requests.cancel()
+
+
+async def _copy_requests(
+    from_client: asyncio.StreamReader, client: asyncio.StreamWriter, etcd: asyncio.StreamWriter
+) -> None:
+    """Like `_copy`, but end the connection before etcd has the head of a web page's request."""
+    requests = WebRequestFilter()
+    with contextlib.suppress(OSError):
+        while (data := await from_client.read(CHUNK_BYTES)) and not etcd.is_closing():
+            if not requests.admits(data):
+                client.write(REFUSAL)
+                client.close()
+                break
+            etcd.write(data)
+            await etcd.drain()
+    if not etcd.is_closing():
+        etcd.write_eof()
 
 
 async def _copy(source: asyncio.StreamReader, sink: asyncio.StreamWriter) -> None:
