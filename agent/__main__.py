@@ -9,7 +9,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from protocol.auth.io.secret_file import add_secret_option, read_secret
+from protocol.auth.io.secret_file import SECRET_REQUIRED, add_secret_option, read_secret
 from protocol.errors import ClusterError
 from protocol.installation import DEFAULT_INSTALLATION, Edition, parse_management
 from protocol.json_text import parse_json
@@ -59,7 +59,8 @@ def _build_parser() -> argparse.ArgumentParser:
         description="Run one cluster node: host VMs, send heartbeats and follow the leading "
         "coordinator.",
         epilog="example: python -m agent --node node1 --state-dir /tmp/node1 "
-        "--network management=127.20.1.1 --coordinator 127.20.1.250:3343 --memory-bytes 4294967296",
+        "--network management=127.20.1.1 --coordinator 127.20.1.250:3343 --memory-bytes 4294967296 "
+        "--secret-file cluster.secret",
     )
     parser.add_argument("--node", required=True, help="name of this node")
     parser.add_argument(
@@ -285,6 +286,9 @@ def import_agent() -> "Callable[[argparse.Namespace, type[Source] | None], None]
 def main(source: "type[Source] | None" = None) -> int:
     """Run the agent. Benchmarks pass `source` to replace the way pages are sent."""
     args = parse_args()
+    if args.secret is None:
+        sys.stderr.write(f"agent {args.node}: {SECRET_REQUIRED}\n")
+        return 2
     os.umask(0o077)
     # Page transfer threads share the GIL with the event loop; the default of 5 ms is too long.
     sys.setswitchinterval(0.0005)

@@ -57,6 +57,7 @@ services:
       start_period: 300s
     environment:
       HVLAB_TOKEN: ${HVLAB_TOKEN:-}
+      HVLAB_TOKEN_FILE: /var/lib/hvlab/secret/api-token
       HVLAB_API: http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.2:8480,http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.3:8480,http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.4:8480
       HVLAB_COMPOSE_PROJECT: ${COMPOSE_PROJECT_NAME:-hvlab}
     ports: ['127.0.0.1:${HVLAB_PORT:-8480}:8480']
@@ -84,6 +85,7 @@ services:
       start_period: 300s
     environment:
       HVLAB_TOKEN: ${HVLAB_TOKEN:-}
+      HVLAB_TOKEN_FILE: /var/lib/hvlab/secret/api-token
       HVLAB_API: http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.2:8480,http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.3:8480,http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.4:8480
       HVLAB_COMPOSE_PROJECT: ${COMPOSE_PROJECT_NAME:-hvlab}
     ports: ['127.0.0.1:${HVLAB_PORT_2:-8481}:8480']
@@ -111,6 +113,7 @@ services:
       start_period: 300s
     environment:
       HVLAB_TOKEN: ${HVLAB_TOKEN:-}
+      HVLAB_TOKEN_FILE: /var/lib/hvlab/secret/api-token
       HVLAB_API: http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.2:8480,http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.3:8480,http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.4:8480
       HVLAB_COMPOSE_PROJECT: ${COMPOSE_PROJECT_NAME:-hvlab}
     ports: ['127.0.0.1:${HVLAB_PORT_3:-8482}:8480']
@@ -324,8 +327,9 @@ services:
     working_dir: /var/lib/hvlab
     environment:
       HVLAB_API: http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.2:8480,http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.3:8480,http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.4:8480
-      HVLAB_TOKEN: ${HVLAB_TOKEN:-}
       HVLAB_COMPOSE_PROJECT: ${COMPOSE_PROJECT_NAME:-hvlab}
+      HVLAB_TOKEN: ${HVLAB_TOKEN:-}
+      HVLAB_TOKEN_FILE: /var/lib/hvlab/secret/api-token
       HVLAB_VM_SWITCH: /var/lib/hvlab/vm-switch
       HVLAB_LAB_FOLDER: /var/lib/hvlab/lab-folder
     ports: ['127.0.0.1:${HVLAB_CONSOLE_PORT:-8490}:8490']
@@ -346,11 +350,13 @@ services:
     command: [lab.containers.vm_proxy]
     networks: {management: {}, lab.operators: {}}
     ports: ['127.0.0.1:${HVLAB_WEB01_HTTP_PORT:-}:80']
-    volumes: ['lab_folder:/var/lib/hvlab/lab-folder']
+    volumes:
+    - lab_folder:/var/lib/hvlab/lab-folder
+    - cluster_secret:/var/lib/hvlab/secret:ro
     environment:
       HVLAB_API: http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.2:8480,http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.3:8480,http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.4:8480
-      HVLAB_TOKEN: ${HVLAB_TOKEN:-}
       HVLAB_COMPOSE_PROJECT: ${COMPOSE_PROJECT_NAME:-hvlab}
+      HVLAB_TOKEN_FILE: /var/lib/hvlab/secret/api-token-read-only
       HVLAB_WEB01_HTTP_PORT: ${HVLAB_WEB01_HTTP_PORT:-}
     pid: service:lab_folder
     healthcheck:
@@ -426,6 +432,7 @@ services:
 networks:
   management:
     internal: true
+    driver_opts: {com.docker.network.bridge.inhibit_ipv4: 'true'}
     ipam:
       config:
       - subnet: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.0/24
@@ -433,6 +440,7 @@ networks:
         ip_range: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.128/25
   migration:
     internal: true
+    driver_opts: {com.docker.network.bridge.inhibit_ipv4: 'true'}
     ipam:
       config:
       - subnet: ${HVLAB_MIGRATION_PREFIX:-10.0.2}.0/24
@@ -446,6 +454,7 @@ networks:
         ip_range: ${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.128/25
   lab.store:
     internal: true
+    driver_opts: {com.docker.network.bridge.inhibit_ipv4: 'true'}
     ipam:
       config:
       - subnet: ${HVLAB_LAB_STORE_PREFIX:-10.198.77}.0/24

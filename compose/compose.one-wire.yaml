@@ -54,6 +54,7 @@ services:
       start_period: 300s
     environment:
       HVLAB_TOKEN: ${HVLAB_TOKEN:-}
+      HVLAB_TOKEN_FILE: /var/lib/hvlab/secret/api-token
       HVLAB_API: http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.2:8480
       HVLAB_COMPOSE_PROJECT: ${COMPOSE_PROJECT_NAME:-hvlab}
     ports: ['127.0.0.1:${HVLAB_PORT:-8480}:8480']
@@ -152,8 +153,9 @@ services:
     working_dir: /var/lib/hvlab
     environment:
       HVLAB_API: http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.2:8480
-      HVLAB_TOKEN: ${HVLAB_TOKEN:-}
       HVLAB_COMPOSE_PROJECT: ${COMPOSE_PROJECT_NAME:-hvlab}
+      HVLAB_TOKEN: ${HVLAB_TOKEN:-}
+      HVLAB_TOKEN_FILE: /var/lib/hvlab/secret/api-token
       HVLAB_VM_SWITCH: /var/lib/hvlab/vm-switch
       HVLAB_LAB_FOLDER: /var/lib/hvlab/lab-folder
     ports: ['127.0.0.1:${HVLAB_CONSOLE_PORT:-8490}:8490']
@@ -174,11 +176,13 @@ services:
     command: [lab.containers.vm_proxy]
     networks: {lan: {}, lab.operators: {}}
     ports: ['127.0.0.1:${HVLAB_WEB01_HTTP_PORT:-}:80']
-    volumes: ['lab_folder:/var/lib/hvlab/lab-folder']
+    volumes:
+    - lab_folder:/var/lib/hvlab/lab-folder
+    - cluster_secret:/var/lib/hvlab/secret:ro
     environment:
       HVLAB_API: http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.2:8480
-      HVLAB_TOKEN: ${HVLAB_TOKEN:-}
       HVLAB_COMPOSE_PROJECT: ${COMPOSE_PROJECT_NAME:-hvlab}
+      HVLAB_TOKEN_FILE: /var/lib/hvlab/secret/api-token-read-only
       HVLAB_WEB01_HTTP_PORT: ${HVLAB_WEB01_HTTP_PORT:-}
     pid: service:lab_folder
     healthcheck:
@@ -271,6 +275,7 @@ services:
 networks:
   lan:
     internal: true
+    driver_opts: {com.docker.network.bridge.inhibit_ipv4: 'true'}
     ipam:
       config:
       - subnet: ${HVLAB_LAN_PREFIX:-10.0.1}.0/24

@@ -56,6 +56,7 @@ services:
       start_period: 300s
     environment:
       HVLAB_TOKEN: ${HVLAB_TOKEN:-}
+      HVLAB_TOKEN_FILE: /var/lib/hvlab/secret/api-token
       HVLAB_API: http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.2:8480
       HVLAB_COMPOSE_PROJECT: ${COMPOSE_PROJECT_NAME:-hvlab}
     ports: ['127.0.0.1:${HVLAB_PORT:-8480}:8480']
@@ -170,8 +171,9 @@ services:
     working_dir: /var/lib/hvlab
     environment:
       HVLAB_API: http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.2:8480
-      HVLAB_TOKEN: ${HVLAB_TOKEN:-}
       HVLAB_COMPOSE_PROJECT: ${COMPOSE_PROJECT_NAME:-hvlab}
+      HVLAB_TOKEN: ${HVLAB_TOKEN:-}
+      HVLAB_TOKEN_FILE: /var/lib/hvlab/secret/api-token
       HVLAB_VM_SWITCH: /var/lib/hvlab/vm-switch
       HVLAB_LAB_FOLDER: /var/lib/hvlab/lab-folder
     ports: ['127.0.0.1:${HVLAB_CONSOLE_PORT:-8490}:8490']
@@ -192,11 +194,13 @@ services:
     command: [lab.containers.vm_proxy]
     networks: {management: {}, lab.operators: {}}
     ports: ['127.0.0.1:${HVLAB_WEB01_HTTP_PORT:-}:80']
-    volumes: ['lab_folder:/var/lib/hvlab/lab-folder']
+    volumes:
+    - lab_folder:/var/lib/hvlab/lab-folder
+    - cluster_secret:/var/lib/hvlab/secret:ro
     environment:
       HVLAB_API: http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.2:8480
-      HVLAB_TOKEN: ${HVLAB_TOKEN:-}
       HVLAB_COMPOSE_PROJECT: ${COMPOSE_PROJECT_NAME:-hvlab}
+      HVLAB_TOKEN_FILE: /var/lib/hvlab/secret/api-token-read-only
       HVLAB_WEB01_HTTP_PORT: ${HVLAB_WEB01_HTTP_PORT:-}
     pid: service:lab_folder
     healthcheck:
@@ -285,6 +289,7 @@ services:
 networks:
   management:
     internal: true
+    driver_opts: {com.docker.network.bridge.inhibit_ipv4: 'true'}
     ipam:
       config:
       - subnet: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.0/24
@@ -292,6 +297,7 @@ networks:
         ip_range: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.128/25
   migration:
     internal: true
+    driver_opts: {com.docker.network.bridge.inhibit_ipv4: 'true'}
     ipam:
       config:
       - subnet: ${HVLAB_MIGRATION_PREFIX:-10.0.2}.0/24
@@ -299,6 +305,7 @@ networks:
         ip_range: ${HVLAB_MIGRATION_PREFIX:-10.0.2}.128/25
   csv:
     internal: true
+    driver_opts: {com.docker.network.bridge.inhibit_ipv4: 'true'}
     ipam:
       config:
       - subnet: ${HVLAB_CSV_PREFIX:-10.0.3}.0/24
@@ -306,6 +313,7 @@ networks:
         ip_range: ${HVLAB_CSV_PREFIX:-10.0.3}.128/25
   storage:
     internal: true
+    driver_opts: {com.docker.network.bridge.inhibit_ipv4: 'true'}
     ipam:
       config:
       - subnet: ${HVLAB_STORAGE_PREFIX:-10.0.8}.0/24

@@ -23,7 +23,12 @@ from coordinator.io.program import Settings, run
 from coordinator.store.io import sqlite_backup
 from coordinator.store.io.etcd import check_prefix
 from coordinator.store.io.etcd_gateway import check_endpoint
-from protocol.auth.io.secret_file import add_secret_option, create_secret_file, read_secret
+from protocol.auth.io.secret_file import (
+    SECRET_REQUIRED,
+    add_secret_option,
+    create_secret_file,
+    read_secret,
+)
 from protocol.auth.secret import ClusterSecret
 from protocol.errors import ClusterError
 from protocol.io import short_log
@@ -35,6 +40,7 @@ from protocol.links import NetworkLinks
 from protocol.names import NetworkName, Timing
 from protocol.naming import escape_controls
 from protocol.records import from_plain
+from protocol.tokens import TOKEN_FILE_VARIABLE, TOKEN_VARIABLE
 from protocol.units import exact_size, parse_size
 from protocol.windows.personalities import Personality
 
@@ -55,7 +61,8 @@ def build_parser() -> argparse.ArgumentParser:
         description="Run a cluster coordinator: manage membership, VM ownership and migrations, "
         "and serve the HTTP API.",
         epilog="Example: python -m coordinator --state-dir state --listen 127.0.0.1:3343 --api "
-        "127.0.0.1:8080. For store backups, see `backup --help` and `restore --help`.",
+        "127.0.0.1:8080 --secret-file cluster.secret. For store backups, see `backup --help` and "
+        "`restore --help`.",
         allow_abbrev=False,
     )
     add = arg_parser.add_argument
@@ -94,7 +101,8 @@ def build_parser() -> argparse.ArgumentParser:
         type=Path,
         metavar="FILE",
         help="file of mode 600 with the token that gives other users full access to the API "
-        "(default: $HVLAB_TOKEN); without any token, the API is open to everyone",
+        f"(default: ${TOKEN_VARIABLE}, or the file ${TOKEN_FILE_VARIABLE}); without a token, the "
+        "API admits only this user on this machine",
     )
     add(
         "--read-only-token-file",
@@ -182,7 +190,11 @@ def build_parser() -> argparse.ArgumentParser:
         help="file descriptor to which a line is written when ready",
     )
     add_secret_option(arg_parser)
-    add("--create-secret", action="store_true", help="create the --secret-file if it is missing")
+    add(
+        "--create-secret",
+        action="store_true",
+        help="create the --secret-file and the token files if they are missing",
+    )
     _add_tls_options(arg_parser)
     return arg_parser
 
@@ -243,6 +255,11 @@ def parse_settings(options: argparse.Namespace) -> Settings:
     if options.cluster_prefix:
         check_prefix(options.cluster_prefix)
     api_url = options.api_url or ""
+    token_file = options.token_file or _default_token_file()
+    if options.create_secret:
+        if options.secret_file is None:
+            raise ValueError("--create-secret requires --secret-file")
+        _create_missing(options.secret_file, token_file, options.read_only_token_file)
     return Settings(
         state_dir=options.state_dir,
         lab=options.name,
@@ -278,21 +295,28 @@ def parse_settings(options: argparse.Namespace) -> Settings:
         node_folders=tuple(options.node_folder),
         etcd_compaction_s=options.etcd_compaction_s,
         log_rotation=_log_rotation(options.rotate_logs, options.log_size),
-        tokens=load_tokens(options.token_file, options.read_only_token_file, os.environ),
-        cluster_secret=_load_secret(options.secret_file, options.create_secret),
+        tokens=load_tokens(token_file, options.read_only_token_file, os.environ),
+        cluster_secret=_load_secret(options.secret_file),
     )
 
 
-def _load_secret(path: Path | None, may_create: bool) -> ClusterSecret | None:
-    if path is None:
-        if may_create:
-            raise ValueError("--create-secret requires --secret-file")
-        return None
-    if may_create:
+def _default_token_file() -> Path | None:
+    """As for clients, a token in the environment comes before a file that is named there."""
+    name = os.environ.get(TOKEN_FILE_VARIABLE)
+    return Path(name) if name and not os.environ.get(TOKEN_VARIABLE, "").strip() else None
+
+
+def _create_missing(*paths: Path | None) -> None:
+    for path in filter(None, paths):
         try:
             create_secret_file(path)
         except OSError as exc:
             raise ValueError(f"cannot create the secret file {path}: {exc.strerror}") from exc
+
+
+def _load_secret(path: Path | None) -> ClusterSecret:
+    if path is None:
+        raise ValueError(SECRET_REQUIRED)
     return read_secret(path)
 
 

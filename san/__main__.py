@@ -5,6 +5,7 @@ import logging
 import os
 import re
 import sys
+from ipaddress import IPv4Network
 from pathlib import Path
 
 import structlog
@@ -56,12 +57,21 @@ def parse_args() -> argparse.Namespace:
         help="disk to serve; repeat for each disk",
     )
     parser.add_argument(
-        "--chap-file", type=Path, help="CHAP credentials file (default: no authentication)"
+        "--chap-file", type=Path, help="CHAP credentials file; it opens the SAN to their holders"
     )
     parser.add_argument(
         "--owner-only",
         action="store_true",
-        help="accept only initiators that this user or root runs on this machine",
+        help="accept only initiators that this user or root runs on this machine; this is the "
+        "default without --chap-file",
+    )
+    parser.add_argument(
+        "--trust",
+        action="append",
+        default=[],
+        type=IPv4Network,
+        metavar="SUBNET",
+        help="also accept every initiator with an address in this subnet; may be repeated",
     )
     parser.add_argument("--ready-fd", type=int, help="file descriptor to write the ready line to")
     args = parser.parse_args()

@@ -27,7 +27,7 @@ from agent.policies.io.loader import load_policies
 from agent.vm.io.fork_server import ForkServer
 from agent.vm.qemu.io.kvm_probe import probe_kvm
 from agent.vm.qemu.io.probe import probe_support
-from protocol.auth.io.authenticator import NO_SECRET_WARNING, Authenticator, FailureLog
+from protocol.auth.io.authenticator import Authenticator, FailureLog
 from protocol.installation import Edition, Installation
 from protocol.io.local_addresses import (
     require_any_address,
@@ -137,8 +137,6 @@ async def _run_node(
         "csv_port": csv_port,
         "tracker": tracker,
     }
-    if auth.secret is None:
-        log.warning("no-cluster-secret", reason=NO_SECRET_WARNING)
     _notify_ready(args.ready_fd, info)
     try:
         await driver.run(config, stop)

@@ -14,8 +14,8 @@ import h11
 from cli.errors import NoApi, UsageError, error_for_response
 from cli.sse import EventReader, ServerEvent, StreamTooLong
 from hvlab.io.http import TIMED_OUT, Transport, lost_response, redact
+from hvlab.io.token import configured_token
 from protocol.io.tls import CA_VARIABLE, client_context, explain_handshake, repeat_handshake
-from protocol.tokens import TOKEN_VARIABLE, parse_token
 
 STREAM_IDLE_TIMEOUT_S = 60.0
 """The event stream sends at least a keep-alive comment more often than this."""
@@ -76,12 +76,15 @@ class Http(Transport):
             await asyncio.to_thread(repeat_handshake, self._tls_context, host, port)
         return explain_handshake(error, CA_VARIABLE)
 
-    def _token_header(self) -> dict[str, str]:
-        """Return the Authorization header for $HVLAB_TOKEN. Credentials in the URL override it."""
+    def token(self) -> str:
         try:
-            token = parse_token(os.environ.get(TOKEN_VARIABLE, ""), TOKEN_VARIABLE)
+            return self.found_token or configured_token(os.environ)
         except ValueError as exc:
             raise UsageError(str(exc)) from None
+
+    def _token_header(self) -> dict[str, str]:
+        """Return the Authorization header. Credentials in the URL override it."""
+        token = self.token()
         return {"Authorization": f"Bearer {token}"} if token else {}
 
     def _parse_response(self, base: str, method: str, status: int, content: bytes) -> Any:

@@ -4,6 +4,6 @@ datasources:
   uid: hvlab
   type: prometheus
   access: proxy
-  url: http://prometheus:9090
+  url: http://127.0.0.1:19090
   isDefault: true
   jsonData: {timeInterval: 2s}

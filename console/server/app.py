@@ -13,7 +13,6 @@ from fastapi.responses import HTMLResponse, Response
 from nicegui import app, core, ui
 
 from cli.errors import CliError
-from cli.io.http import Http
 from cli.paths import path
 from console import dialogs, views
 from console.frame.page import Page
@@ -86,7 +85,7 @@ def serve(listener: socket.socket, settings: Settings, on_ready: Callable[[], No
     async def api_reference(request: Request) -> Response:
         """A browser outside WSL, or outside a rootless lab, cannot reach the API's own address."""
         try:
-            content = await Http().page(feeds.of("").client().url, request.url.path)
+            content = await feeds.of("").page(request.url.path)
         except CliError as exc:
             return refusal(502, str(exc))
         is_json = request.url.path.endswith(".json")

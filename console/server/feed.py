@@ -81,7 +81,7 @@ class Feed:
         if not urls:
             raise NoApi(NO_COORDINATOR)
         urls.sort(key=lambda url: url != self._url)
-        return Client(",".join(urls)).for_cluster(self.cluster)
+        return Client(",".join(urls), http=self._http).for_cluster(self.cluster)
 
     def watch(self, watcher: Watcher) -> None:
         self._watchers.add(watcher)
@@ -150,7 +150,19 @@ class Feed:
                 self._publish()
             await asyncio.sleep(RECONNECT_S)
 
+    async def page(self, path: str) -> bytes:
+        """Return one of the coordinator's own pages."""
+        return await self._http.page(self.client().url, path)
+
     async def _get(self, url: str, path: str) -> Any:
+        try:
+            return await self._get_once(url, path)
+        except RequestRefused as error:
+            if not await self._http.find_token(url, error):
+                raise
+        return await self._get_once(url, path)
+
+    async def _get_once(self, url: str, path: str) -> Any:
         path, _, query = path.partition("?")
         try:
             async with timeouts.timeout(ANSWER_TIMEOUT_S):

@@ -37,7 +37,7 @@ from coordinator.store.io.etcd import INSTANCE_ID, EtcdStore, default_prefix
 from coordinator.store.io.etcd_gateway import NO_CREDENTIALS, AccessDenied, Credentials
 from coordinator.store.io.sqlite import STORE, SqliteStore
 from protocol.auth.io import authenticator as cluster_auth
-from protocol.auth.io.authenticator import NO_SECRET_WARNING, FailureLog
+from protocol.auth.io.authenticator import FailureLog
 from protocol.auth.secret import ClusterSecret
 from protocol.errors import Refused, StoreError
 from protocol.io.clock import boot_id, boottime, wall_offset_s
@@ -56,11 +56,6 @@ SHUTDOWN_TIMEOUT_S = 2.0
 
 ETCD_RETRY_S = 1.0
 API_CLIENT = "API client"
-
-OPEN_API = (
-    "no token is set, so anyone who can reach the API can operate the cluster and write files as "
-    "this user: pass --token-file or set HVLAB_TOKEN"
-)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -93,11 +88,10 @@ class Settings:
 
     node_folders: tuple[str, ...] = ()
 
-    tokens: Tokens | None = None
-    """None leaves the API open to everyone who can reach it."""
+    tokens: Tokens
+    """Without any, the API admits only the user who runs the coordinator."""
 
-    cluster_secret: ClusterSecret | None = None
-    """None accepts any agent."""
+    cluster_secret: ClusterSecret
 
     etcd_compaction_s: float = 0.0
     """0 leaves compaction to etcd or its operator."""
@@ -115,10 +109,8 @@ async def run(settings: Settings) -> None:
     credentials = replace(settings.etcd_credentials, on_denied=partial(failures.record, ETCD))
     settings = replace(settings, etcd_credentials=credentials)
     async with contextlib.AsyncExitStack() as stack:
-        authenticator = None
-        if settings.tokens is not None:
-            peers = stack.enter_context(contextlib.closing(PeerOwners.open(settings.api[0])))
-            authenticator = Authenticator(settings.tokens, os.geteuid(), peers, on_api_failure)
+        peers = stack.enter_context(contextlib.closing(PeerOwners.open(settings.api[0])))
+        authenticator = Authenticator(settings.tokens, os.geteuid(), peers, on_api_failure)
         slots = ClusterHost(partial(_open_slot, settings), settings.timing, grows=not settings.etcd)
         stack.push_async_callback(slots.close)
         try:
@@ -151,10 +143,6 @@ async def run(settings: Settings) -> None:
         )
         close, api = await serve_http(app, *settings.api, settings.api_tls, on_api_failure)
         stack.push_async_callback(close)
-        if authenticator is None:
-            structlog.get_logger(part="program").warning("api-open", api=api, reason=OPEN_API)
-        if settings.cluster_secret is None:
-            structlog.get_logger(part="auth").warning("no-cluster-secret", reason=NO_SECRET_WARNING)
         if settings.ready_fd is not None:
             _report_ready(settings.ready_fd, control, api)
         structlog.get_logger(part="program").info("ready", control=control, api=api)
@@ -167,7 +155,7 @@ async def _open_when_allowed(
     slots: ClusterHost,
     error: StoreError,
     settings: Settings,
-    authenticator: Authenticator | None,
+    authenticator: Authenticator,
     on_api_failure: Callable[[str, str], None],
 ) -> bool:
     """Open the first slot once etcd accepts us. Return False if a signal comes first.

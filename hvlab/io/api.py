@@ -5,7 +5,6 @@ import contextlib
 import functools
 import json
 import os
-import re
 import socket
 import ssl
 from collections.abc import Awaitable, Iterable, Mapping
@@ -16,6 +15,7 @@ import hvlab._client_errors as client_errors
 from hvlab.errors import Inconclusive, Refused, Unreachable, is_expected
 from hvlab.io.client import RETRY_TIMEOUT_S, ApiClient
 from hvlab.io.http import Transport, lost_response, redact
+from hvlab.io.token import configured_token
 
 __tracebackhide__ = is_expected
 
@@ -67,13 +67,10 @@ class _Transport(Transport):
         )
 
     def _token_header(self) -> dict[str, str]:
-        """Return the Authorization header for $HVLAB_TOKEN, if that is set."""
-        token = os.environ.get("HVLAB_TOKEN", "").strip()
-        if not re.fullmatch("[!-~]*", token):
-            raise Refused(
-                "invalid token in HVLAB_TOKEN: expected printable ASCII characters without spaces",
-                "invalid-token",
-            )
+        try:
+            token = self.found_token or configured_token(os.environ)
+        except ValueError as exc:
+            raise Refused(str(exc), "invalid-token") from None
         return {"Authorization": f"Bearer {token}"} if token else {}
 
     def _parse_response(self, base: str, method: str, status: int, content: bytes) -> Any:

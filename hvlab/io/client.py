@@ -87,11 +87,16 @@ class ApiClient:
         began = loop.time()
         is_write = method != "GET"
         redirect = None
+        has_new_token = False
         while True:
             url = redirect or await self.locator.locate(for_write=is_write)
             try:
                 return await self._send(url, method, self._prefix + path, params, body)
             except CliError as exc:
+                if not has_new_token and await self._http.find_token(url, exc):
+                    has_new_token = True
+                    began = loop.time()
+                    continue
                 is_misdirected = getattr(exc, "status", None) == MISDIRECTED
                 if is_misdirected and redirect is None:
                     redirect = await self._redirect(url, waited_s=loop.time() - began)

@@ -24,6 +24,7 @@ RESPONSE_TIMEOUT_S = 75.0
 JOBS_PATH = "/api/v1/jobs"
 TIMED_OUT = "timed out"
 CHUNK_BYTES = 64 * 1024
+TOKEN_REFUSALS = ("token-required", "invalid-token")
 PORTS = {"http": 80, "https": 443}
 
 
@@ -40,6 +41,22 @@ class Transport(abc.ABC):
     The commands and the public package each supply credentials and read responses. Their errors
     differ, and the public package may not import the helpers in `protocol`.
     """
+
+    found_token = ""
+    """The token of the user's own Compose lab, once that has asked for one."""
+
+    async def find_token(self, base: str, error: CliError) -> bool:
+        """Return whether a request that `base` refused with `error` is worth sending again.
+
+        A coordinator in a container cannot see who owns a socket of the host.
+        """
+        if error.code not in TOKEN_REFUSALS:
+            return False
+        from hvlab.io.site import compose_token  # deferred: most commands do without it
+
+        token = await asyncio.to_thread(compose_token, base)
+        self.found_token = token or self.found_token
+        return bool(token)
 
     async def request(
         self,

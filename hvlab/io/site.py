@@ -3,7 +3,7 @@
 import contextlib
 import subprocess
 import sys
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 from urllib.parse import urlsplit
@@ -79,29 +79,47 @@ def find_console(api: str) -> str | None:
 
 def find_project(api: str) -> str | None:
     """Return the Compose project that publishes this API."""
+    return next(_publishers(api, f'{{{{.Label "{LABEL}.project"}}}}'), None)
+
+
+def _publishers(api: str, form: str) -> Iterator[str]:
+    """Yield a word in Docker's format `form` for each container that publishes this API."""
     published = {f"{address.replace('localhost', '127.0.0.1')}->" for address in _addresses(api)}
-    for line in _containers("--format", f'{{{{.Label "{LABEL}.project"}}}} {{{{.Ports}}}}'):
-        project, _, ports = line.partition(" ")
-        if project and any(address in ports for address in published):
-            return project
-    return None
+    for line in _docker("ps", "--format", f"{form} {{{{.Ports}}}}"):
+        word, _, ports = line.partition(" ")
+        if word and any(address in ports for address in published):
+            yield word
+
+
+def compose_token(api: str) -> str:
+    """Return the token of the Compose lab that publishes this API, or "" if there is none.
+
+    Whoever may use Docker counts as the lab's owner, since they can read its volumes anyway.
+    """
+    if urlsplit(api).hostname not in ("127.0.0.1", "localhost"):
+        return ""
+    script = 'echo "${HVLAB_TOKEN:-$(cat "$HVLAB_TOKEN_FILE")}"'
+    for container in _publishers(api, "{{.ID}}"):
+        return "".join(_docker("exec", "--user=hvlab", container, "sh", "-c", script)).strip()
+    return ""
 
 
 def service_containers(project: str, service: str, form: str = "{{.ID}}") -> list[str]:
     """Return a line in Docker's format `form` for each running container of the service."""
     labels = (f"project={project}", f"service={service}")
-    return _containers("--format", form, *(f"--filter=label={LABEL}.{label}" for label in labels))
+    return _docker("ps", "--format", form, *(f"--filter=label={LABEL}.{label}" for label in labels))
 
 
 def _addresses(api: str) -> set[str]:
     return {urlsplit(url.strip()).netloc for url in api.split(",")} - {""}
 
 
-def _containers(*options: str) -> list[str]:
-    """Return the lines of `docker ps`, or none without Docker."""
+def _docker(*arguments: str) -> list[str]:
+    """Return the lines that the command prints, or none if it fails or Docker is missing."""
     with contextlib.suppress(OSError, subprocess.SubprocessError):
         return subprocess.run(
-            ["docker", "ps", *options],
+            ["docker", *arguments],
+            stdin=subprocess.DEVNULL,
             capture_output=True,
             text=True,
             timeout=DOCKER_TIMEOUT_S,

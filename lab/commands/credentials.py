@@ -1,15 +1,18 @@
 """`hvlab token` and `hvlab secret create`: the credentials for the API and between programs."""
 
+import os
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
 from cli.session import Json, examples
-from lab.commands.labs import LabName, find_lab, print_json
+from lab.commands.labs import LabName, enclosing_compose_project, find_lab, print_json
 from lab.common.errors import LabError
+from lab.containers.shared_folder import shared_lab
 from lab.deploy.tokens import token_path
 from protocol.auth.io.secret_file import create_secret_file
+from protocol.tokens import TOKEN_FILE_VARIABLE, TOKEN_VARIABLE
 
 secret = typer.Typer(
     no_args_is_help=True, help="Create the secret with which a cluster's programs authenticate."
@@ -45,22 +48,34 @@ def token(
 ) -> None:
     """Print the token that other users need to call the lab's API.
 
-    Clients read it from HVLAB_TOKEN. The lab's owner needs none.
+    Clients read it from HVLAB_TOKEN. The lab's owner needs none, except for a client such as curl
+    with a Compose lab.
     """
-    record = find_lab(name)
-    path = token_path(record.state_dir, read_only=read_only)
-    try:
-        value = path.read_text(encoding="utf-8-sig", errors="replace").strip()
-    except FileNotFoundError:
-        remedy = "stop it with hvlab down --keep, and hvlab up will create one"
-        raise LabError(f"lab {record.name!r} has no token file: {remedy}") from None
-    except OSError as exc:
-        raise LabError(f"cannot read {path} ({exc.strerror}): run this as the lab's owner") from exc
+    if enclosing_compose_project() and (record := shared_lab()):
+        folder = Path(os.environ[TOKEN_FILE_VARIABLE]).parent
+        given = "" if read_only else os.environ.get(TOKEN_VARIABLE, "").strip()
+    else:
+        record = find_lab(name)
+        folder = record.state_dir
+        given = ""
+    path = token_path(folder, read_only=read_only)
+    value = given or _read_token(path, record.name)
     if as_json:
         access = "read-only" if read_only else "full"
-        print_json({"lab": record.name, "access": access, "token": value, "file": str(path)})
+        file = None if given else str(path)
+        print_json({"lab": record.name, "access": access, "token": value, "file": file})
     else:
         typer.echo(value)
+
+
+def _read_token(path: Path, lab: str) -> str:
+    try:
+        return path.read_text(encoding="utf-8-sig", errors="replace").strip()
+    except FileNotFoundError:
+        remedy = "stop it with hvlab down --keep, and hvlab up will create one"
+        raise LabError(f"lab {lab!r} has no token file: {remedy}") from None
+    except OSError as exc:
+        raise LabError(f"cannot read {path} ({exc.strerror}): run this as the lab's owner") from exc
 
 
 def add_to(app: typer.Typer) -> None:

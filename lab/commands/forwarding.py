@@ -18,7 +18,7 @@ from collections.abc import Sequence
 from lab.commands.labs import compose_lab_at, find_not_applied, lab_at
 from lab.process.interrupts import TERMINATION_SIGNALS
 
-COMMANDS = (["fault"], ["client"], ["logs"], ["network", "probe"])
+COMMANDS = (["fault"], ["client"], ["logs"], ["token"], ["network", "probe"])
 LOCAL_OPTIONS = frozenset({"--name", "--help", "-h", "--list"})
 CONSOLE_TIMEOUT_S = 10.0
 CONSOLE_REFRESH_S = 30.0

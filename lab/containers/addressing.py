@@ -3,6 +3,7 @@
 from collections.abc import Collection, Iterable
 from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
+from typing import Any
 
 from lab.common.errors import LabError
 from lab.net.fabric.layout import DEFAULT_PORTS, Layout
@@ -39,6 +40,15 @@ def unsupported_links(topology: Topology) -> tuple[str, ...]:
 
     wan_sites = (name for name, site in topology.sites.items() if site.wan != Wire())
     return (*filter(needs_netem, topology.networks), *wan_sites)
+
+
+def closed_network(pool: dict[str, str]) -> dict[str, Any]:
+    """Return a Docker network that only its containers can reach.
+
+    `internal` alone leaves the host an address on the bridge, and so every local user a route.
+    """
+    options = {"com.docker.network.bridge.inhibit_ipv4": "true"}
+    return {"internal": True, "driver_opts": options, "ipam": {"config": [pool]}}
 
 
 def gateway(topology: Topology, network: str) -> IPv4Address:

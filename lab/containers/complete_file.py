@@ -25,10 +25,12 @@ from lab.containers.compose_file import (
     API,
     CONSOLE,
     IMAGE,
+    READ_ONLY_TOKEN_FILE,
     SECRET_FOLDER,
     SECRET_VOLUME,
     SHAPER_MODULE,
     SHAPING_CAPABILITIES,
+    TOKEN_ENVIRONMENT,
     WITNESS,
     WITNESS_VOLUME,
     document,
@@ -47,10 +49,11 @@ from lab.net.netns.naming import OPERATORS
 from lab.topology.san import SAN
 from lab.topology.topology import Topology, dump_topology, parse_topology
 from protocol.errors import Refused
-from protocol.tokens import TOKEN_VARIABLE
+from protocol.tokens import TOKEN_FILE_VARIABLE
 
 CONSOLE_MODULE = "lab.containers.console_service"
 CONSOLE_PORT = 8490
+CONSOLE_TOKEN_FILE = STATE / "console-token"
 CONSOLE_HOST_NUMBER = 11
 """The console's address on the operator network: after the coordinators', before the add-ons'."""
 
@@ -109,12 +112,11 @@ def complete_document(
     }
     environment = {
         "HVLAB_API": ",".join(urls.values()),
-        TOKEN_VARIABLE: f"${{{TOKEN_VARIABLE}:-}}",
         PROJECT_VARIABLE: "${COMPOSE_PROJECT_NAME:-hvlab}",
     }
     for name in urls:
         services[name]["environment"] |= environment
-    services[CONSOLE] = _console(topology, environment)
+    services[CONSOLE] = _console(topology, environment | TOKEN_ENVIRONMENT)
     spec["volumes"][CONSOLE] = {}
     if layout.guests:
         _add_vm_switch(spec, layout)
@@ -283,8 +285,12 @@ def _add_vm_proxies(
             "command": [PROXY_MODULE],
             "networks": {network: {} for network in (*networks, OPERATORS)},
             "ports": [f"127.0.0.1:{port}:{HTTP_PORT}"],
-            "volumes": [FOLDER_VOLUME],
-            "environment": {**environment, port_variable(name): port},
+            "volumes": [FOLDER_VOLUME, f"{SECRET_VOLUME}:{SECRET_FOLDER}:ro"],
+            "environment": {
+                **environment,
+                TOKEN_FILE_VARIABLE: str(READ_ONLY_TOKEN_FILE),
+                port_variable(name): port,
+            },
             "pid": SHARED_PIDS,
             "healthcheck": health_check_of(port_check(HTTP_PORT)),
         }
@@ -334,7 +340,7 @@ def _console(topology: Topology, environment: Mapping[str, str]) -> Document:
         f"--listen={address}",
         f"--port={CONSOLE_PORT}",
         f"--public-url=http://{published}",
-        f"--token-file={STATE / 'console-token'}",
+        f"--token-file={CONSOLE_TOKEN_FILE}",
         "--faults=docker",
     )
     health_check = port_check(CONSOLE_PORT)

@@ -14,6 +14,7 @@ from lab.containers.addressing import (
     STATE,
     auxiliary_subnets,
     build_layout,
+    closed_network,
     dynamic_range,
     gateway,
     unsupported_reason,
@@ -21,13 +22,13 @@ from lab.containers.addressing import (
 from lab.containers.compose_yaml import Document
 from lab.deploy import san as san_launching
 from lab.deploy.launch import Programs
-from lab.deploy.tokens import secret_path
+from lab.deploy.tokens import secret_path, token_path
 from lab.net.fabric.layout import Layout
 from lab.net.netns.naming import OPERATORS
 from lab.process.home import witness_path
 from lab.topology.san import SAN, witness_lun
 from lab.topology.topology import Topology
-from protocol.tokens import TOKEN_VARIABLE
+from protocol.tokens import TOKEN_FILE_VARIABLE, TOKEN_VARIABLE
 
 PROGRAMS = Programs(agent=("agent",), coordinator=("coordinator",), san=("san",))
 """The image's entry point takes a module name and its arguments."""
@@ -48,7 +49,14 @@ WITNESS_VOLUME = f"{WITNESS}:{STATE / WITNESS}"
 
 SECRET_VOLUME = "cluster_secret"
 SECRET_FOLDER = STATE / "secret"
-"""The first coordinator to start creates the cluster secret here, and the nodes wait for it."""
+"""The first coordinator to start creates the cluster secret and the API's tokens here."""
+
+READ_ONLY_TOKEN_FILE = token_path(SECRET_FOLDER, read_only=True)
+TOKEN_ENVIRONMENT = {
+    TOKEN_VARIABLE: f"${{{TOKEN_VARIABLE}:-}}",
+    TOKEN_FILE_VARIABLE: str(token_path(SECRET_FOLDER, read_only=False)),
+}
+"""The full token is the user's if they set one, and else the lab's own."""
 
 CONSOLE = "console"
 """The service that `complete_file` adds for the console and the command line."""
@@ -77,6 +85,7 @@ def document(topology: Topology, layout: Layout | None = None) -> Document:
     services = {**coordinators, **nodes, **san, **etcd}
     secret_option = ("--secret-file", str(secret_path(SECRET_FOLDER)))
     for coordinator in coordinators.values():
+        coordinator["command"] += ["--read-only-token-file", str(READ_ONLY_TOKEN_FILE)]
         coordinator["command"] += [*secret_option, "--create-secret"]
         coordinator["volumes"].append(f"{SECRET_VOLUME}:{SECRET_FOLDER}")
     for node in nodes.values():
@@ -131,7 +140,12 @@ def _san(topology: Topology, layout: Layout) -> Document:
     args = san_launching.san_options(
         topology, STATE / SAN, san_launching.requested_portals(layout), ()
     )
-    command = (*PROGRAMS.san, *args)
+    command = [*PROGRAMS.san, *args]
+    # The gateway is the host's address if Compose has reused a network that gives it one.
+    for name in layout.san:
+        host = IPv4Network(gateway(topology, name))
+        for block in sorted(topology.networks[name].subnet.address_exclude(host)):
+            command.append(f"--trust={block}")
     return program_service(topology, SAN, command, layout.san, port_check(layout.ports.iscsi))
 
 
@@ -162,7 +176,7 @@ def _coordinator(topology: Topology, layout: Layout, name: str) -> Document:
         {OPERATORS: layout.api_addresses[name], **stores.address(topology, number)},
     )
     spec["networks"][OPERATORS]["aliases"] = [API]
-    spec["environment"] = {TOKEN_VARIABLE: f"${{{TOKEN_VARIABLE}:-}}"}
+    spec["environment"] = dict(TOKEN_ENVIRONMENT)
     setting = f"HVLAB_PORT_{number + 1}" if number else "HVLAB_PORT"
     return {**spec, "ports": [f"127.0.0.1:${{{setting}:-{port + number}}}:{port}"]}
 
@@ -239,13 +253,16 @@ def port_check(port: int) -> list[str]:
 
 
 def _networks(topology: Topology) -> Document:
-    """Return the networks. All are internal except the operator network, which no node is on."""
+    """Return the networks. All are closed except the operator network, which no node is on.
+
+    Docker publishes ports by way of the host's route into that one.
+    """
     spec: Document = {}
     for name, network in topology.networks.items():
         pool = {"subnet": str(network.subnet), "gateway": str(gateway(topology, name))}
-        spec[name] = {"internal": True, "ipam": {"config": [pool]}}
+        spec[name] = closed_network(pool)
         if network.mtu is not None:
-            spec[name]["driver_opts"] = {"com.docker.network.driver.mtu": str(network.mtu)}
+            spec[name]["driver_opts"]["com.docker.network.driver.mtu"] = str(network.mtu)
     subnet, _ = auxiliary_subnets(topology)
     pool = {"subnet": str(subnet), "gateway": str(subnet[1])}
     outside = {OPERATORS: {"ipam": {"config": [pool]}}}

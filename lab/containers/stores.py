@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from ipaddress import IPv4Network
 from typing import Any, NoReturn
 
-from lab.containers.addressing import STATE, auxiliary_subnets
+from lab.containers.addressing import STATE, auxiliary_subnets, closed_network
 from lab.deploy import etcd
 from lab.topology.checks import ETCD_MEMBERS
 from lab.topology.topology import Topology
@@ -50,7 +50,7 @@ def address(topology: Topology, number: int) -> dict[str, str]:
 def network(topology: Topology) -> Document:
     if topology.store != "etcd":
         return {}
-    return {NETWORK: {"internal": True, "ipam": {"config": [{"subnet": str(_subnet(topology))}]}}}
+    return {NETWORK: closed_network({"subnet": str(_subnet(topology))})}
 
 
 def rotated_logging() -> Document:

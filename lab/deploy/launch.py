@@ -126,7 +126,7 @@ class Programs:
 
         `etcd` lists the store's endpoints; if empty, the store is a file in `state_dir`. `vms`
         gives, by network, the VM subnet where it differs from the hosts', and `guests` that of
-        Linux VMs. Containers pass `token_files=False` and take their token from the environment.
+        Linux VMs. With `token_files=False`, the caller adds the options for tokens.
         """
         metrics, guests = topology.metrics(), guests or {}
         networks = {
@@ -383,7 +383,7 @@ class Launch:
         state_dir.mkdir(mode=0o700, exist_ok=True)
         wanted = san_launching.requested_portals(self.layout)
         # A SAN in its own network namespace is out of other users' reach.
-        access = () if SAN in self.layout.namespaces else ("--owner-only",)
+        access = ("--trust", "0.0.0.0/0") if SAN in self.layout.namespaces else ("--owner-only",)
 
         def argv(portals: Sequence[str]) -> tuple[str, ...]:
             values = san_launching.san_options(self.topology, state_dir, portals, chap)

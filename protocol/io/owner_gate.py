@@ -27,15 +27,18 @@ class OwnerGate:
     """Admits the connections of this process's user and of root, and none of unknown origin.
 
     `trusted` has the addresses of the lab's other network namespaces, whose sockets cannot be
-    looked up from here. `warn` gets a rate-limited line for refusals.
+    looked up from here. `warn` gets a rate-limited line for refusals, whose remedy ends with
+    `other_remedy`.
     """
 
     def __init__(
         self,
         trusted: Sequence[IPv4Network] = (),
         warn: Callable[[str], object] = log.warning,
+        other_remedy: str = "",
     ) -> None:
         self._trusted, self._warn = trusted, warn
+        self._other_remedy = other_remedy
         self._refusals = FailureTable()
 
     def admits(self, peer: Endpoint, local: Endpoint) -> bool:
@@ -62,6 +65,7 @@ class OwnerGate:
                 f"socket cannot be checked. If it did, {remedy}"
             )
         place = f" at {peer}" if peer else ""
+        remedy += self._other_remedy
         self._warn(
             f"refused a connection to {local[0]}:{local[1]} from {origin}{place}: {remedy} {TAG}"
         )

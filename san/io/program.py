@@ -87,7 +87,10 @@ async def _serve(args: argparse.Namespace) -> None:
     portals = tuple(_address(*sock.getsockname()[:2]) for sock in listening)
     target = Target(TargetCore(config, Units(units), portals), media)
     loop = asyncio.get_running_loop()
-    gate = OwnerGate(warn=structlog.get_logger().warning) if args.owner_only else None
+    gate = None
+    if args.owner_only or config.chap is None:
+        other_remedy = "" if args.owner_only else ", or start the SAN with --chap-file or --trust"
+        gate = OwnerGate(args.trust, structlog.get_logger().warning, other_remedy)
     servers = [
         await loop.create_server(_factory(target, portal, gate), sock=sock, backlog=64)
         for portal, sock in zip(portals, listening, strict=True)

@@ -1,8 +1,8 @@
 """What `make compose-test` checks: the steps of compose/README.md, with Docker's own commands."""
 
 import http.cookiejar
-import os
 import re
+import secrets
 import shutil
 import sys
 import tempfile
@@ -26,7 +26,7 @@ from lab.containers.docker import (
 from lab.containers.published import api_urls, console_url
 from lab.topology.topology import load_topology
 from protocol.tokens import TOKEN_VARIABLE
-from tests.compose import clients
+from tests.compose import access, clients
 from tests.compose.project import TIMEOUT_S, Note, Project, expect
 
 POLL_INTERVAL_S = 0.25
@@ -53,7 +53,8 @@ class Walkthrough:
         url = await console_url()
         await self._expect_vms(self._samples)
         self._note(f"docker compose exec shows {' and '.join(self._samples)} running")
-        self._check_access(url)
+        await self._check_access(url)
+        access.check_other_user(project)
         await clients.check_host(project)
         has_generator = build or "HVLAB_HEY_IMAGE" in project.env
         if has_generator and project.client_network == "management":
@@ -61,7 +62,7 @@ class Walkthrough:
         else:
             self._note("not checked: the load generator needs hey and a network named management")
         if powershell:
-            self._check_powershell()
+            await self._check_powershell()
         if linux:
             clients.check_linux_guest(project)
         await run_demo(api_urls(), self._note)
@@ -100,9 +101,14 @@ class Walkthrough:
             return
         project.compose("down")
         env = {"HVLAB_BASE": IMAGE, **project.env}  # it has no pull policy, and builds nothing here
+        token = env[TOKEN_VARIABLE] = secrets.token_hex()
         run_command([LEGACY_COMPOSE, "up", "--detach"], env=env, cwd=project.folder)
         await self._expect_vms(vms)
-        self._note(f"after down, {LEGACY_COMPOSE} {version} starts the same lab")
+        expect("the token that hvlab token prints", self._hvlab("token")["token"] == token, True)
+        status = _http_status(f"{api_urls().split(',')[0]}/api/v1/status", token)
+        expect("the API's answer to the user's own token", status, 200)
+        access.check_other_user(project)
+        self._note(f"after down, {LEGACY_COMPOSE} {version} starts the same lab, with a set token")
 
     async def _expect_vms(self, names: Sequence[str]) -> None:
         api = Client(api_urls(), timeout_s=TIMEOUT_S)
@@ -143,27 +149,32 @@ class Walkthrough:
             expect("a report on the host", Path(name, "results/report.html").exists(), True)
         self._note("the host's experiment changes a link of the lab")
 
-    def _check_access(self, url: str) -> None:
+    async def _check_access(self, url: str) -> None:
         expect("the console's answer", _http_status(url), 200)
         expect("the console's answer without a token", _http_status(url.partition("?")[0]), 401)
-        has_token = bool(os.environ.get(TOKEN_VARIABLE))
+        token = (await hvlab(api_urls(), "token"))["token"]
         for api in api_urls().split(","):
             status = _http_status(f"{api}/api/v1/status")
-            expect("the API's answer without a token", status, 401 if has_token else 200)
+            expect("the API's answer without a token", status, 401)
+            expect("its answer with the token", _http_status(f"{api}/api/v1/status", token), 200)
         ports = " ".join(project_objects("container", form="{{.Ports}}"))
         expect("the published addresses", set(re.findall(r"(\S+):\d+->", ports)), {"127.0.0.1"})
-        self._note(f"the console{' and the API need' if has_token else ' needs'} a token")
+        self._note("the console and the API need a token")
 
-    def _check_powershell(self) -> None:
+    async def _check_powershell(self) -> None:
         answer = self._hvlab("shell", "-Command", "(Get-ClusterNode | Sort-Object Name).Name")
         expect("the nodes in PowerShell", answer["output"], sorted(self._nodes))
-        self._note("hvlab shell runs PowerShell")
+        answer = await hvlab(api_urls(), "shell", "-Command", "(Get-ClusterNode).Count")
+        expect("the nodes in the host's PowerShell", answer["output"], [len(self._nodes)])
+        self._note("hvlab shell runs PowerShell, in the lab and on the host")
 
 
-def _http_status(url: str) -> int:
+def _http_status(url: str, token: str = "") -> int:
     """Open `url` as a browser would: with cookies, and without a proxy for loopback."""
     cookies = urllib.request.HTTPCookieProcessor(http.cookiejar.CookieJar())
     opener = urllib.request.build_opener(cookies, urllib.request.ProxyHandler({}))
+    if token:
+        opener.addheaders.append(("Authorization", f"Bearer {token}"))
     try:
         with opener.open(url, timeout=TIMEOUT_S) as response:
             return int(response.status)

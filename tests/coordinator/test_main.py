@@ -7,6 +7,7 @@ import pytest
 from coordinator.__main__ import build_parser, main, parse_settings
 from coordinator.config import Network
 from protocol.names import NetworkName
+from tests.support.cluster_secret import secret_in_environment  # noqa: F401 - a fixture
 
 NETWORK = 'csv={"subnet": "10.0.3.0/24", "role": 1, "metric": 900}'
 FLAGGED = '{"subnet": "10.0.0.0/8", "role": 3, "metric": 1, "gateway": true, "auto_metric": true}'
@@ -73,3 +74,35 @@ def test_invalid_option_prints_one_line_and_exits_2(
     assert wrong in stderr
     assert stderr.count("\n") == 1
     assert not state.exists()
+
+
+def test_coordinator_does_not_start_without_a_cluster_secret(tmp_path, monkeypatch, capsys):
+    monkeypatch.delenv("HVLAB_SECRET_FILE")
+
+    with pytest.raises(SystemExit) as ended:
+        main(["--state-dir", str(tmp_path / "state"), *RIGHT])
+
+    assert ended.value.code == 2
+    assert "hvlab secret create" in capsys.readouterr().err
+    assert not (tmp_path / "state").exists()
+
+
+def test_missing_token_files_are_created_once_and_a_given_token_comes_first(tmp_path, monkeypatch):
+    full = tmp_path / "full"
+    read_only = tmp_path / "read-only"
+    monkeypatch.setenv("HVLAB_TOKEN_FILE", str(full))
+    monkeypatch.setenv("HVLAB_TOKEN", "")
+    words = ["--state-dir", "state", *RIGHT, "--create-secret"]
+    words += ["--read-only-token-file", str(read_only)]
+
+    def tokens():
+        return parse_settings(build_parser().parse_args(words)).tokens
+
+    first = tokens()
+
+    assert first.full == full.read_text().strip()
+    assert first.read_only == read_only.read_text().strip()
+    assert full.stat().st_mode & 0o777 == 0o600
+    assert tokens() == first
+    monkeypatch.setenv("HVLAB_TOKEN", "chosen")
+    assert tokens().full == "chosen"

@@ -13,6 +13,7 @@ from rich.console import Console
 from cli.errors import CliError, UsageError
 from cli.io.client import Client
 from cli.io.event_loop import run
+from cli.io.http import Http
 from cli.io.session import FILE_BYTES_MAX
 from cli.pwsh.io.launch import Launch, prepare
 from cli.pwsh.io.shell import Request, run_prompt, run_request
@@ -20,6 +21,7 @@ from cli.pwsh.options import ShellOptions, default_node, named_node
 from cli.session import Data
 from protocol.io import timeouts
 from protocol.io.text_file import read_text_file
+from protocol.tokens import TOKEN_VARIABLE
 from protocol.windows.personalities import Personality
 
 DEFAULT_NODE_TIMEOUT_S = 5.0
@@ -40,11 +42,12 @@ def run_shell(
     """Return the exit code. `is_looked_up` says that `url` is a lab's, and not the user's text."""
     request = _request(options, as_json)
     is_prompt = request.mode == "stdin" and not as_json and _is_terminal()
-    api = Client(url, timeout_s=timeout_s)
+    http = Http()
+    api = Client(url, timeout_s=timeout_s, http=http)
     if options.node is not None or request.mode == "stdin":
         nodes = run(_nodes(api))  # report a missing API before anything is typed
     else:
-        nodes = run(_nodes_if_known(url))
+        nodes = run(_nodes_if_known(Client(url, timeout_s=0, http=http)))
     running = [row["node"] for row in nodes.installations]
     node = "" if options.node is None else named_node(options.node, nodes.clusters, running)
     default = default_node(nodes.clusters, running, cluster)
@@ -63,6 +66,8 @@ def run_shell(
             journal=journal,
             strict_release=strict_releases[0] if strict_releases else "",
         )
+        if token := http.token():  # the cmdlets read neither a token file nor a Compose lab's
+            launch.env[TOKEN_VARIABLE] = token
         if is_looked_up:
             # A script may build URLs from HVLAB_API, so that names only the leader.
             launch.env["HVLAB_API"] = api.url
@@ -125,10 +130,10 @@ async def _nodes(api: Client) -> _Nodes:
     return _Nodes(await api.get("/clusters"), await api.get("/installations"))
 
 
-async def _nodes_if_known(url: str) -> _Nodes:
+async def _nodes_if_known(api: Client) -> _Nodes:
     """A script that asks the cluster nothing runs even if the API does not answer."""
     try:
         async with timeouts.timeout(DEFAULT_NODE_TIMEOUT_S):
-            return await _nodes(Client(url, timeout_s=0))
+            return await _nodes(api)
     except (CliError, TimeoutError):
         return _Nodes(clusters=[], installations=[])

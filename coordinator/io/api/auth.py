@@ -16,9 +16,10 @@ from protocol.tokens import TOKEN_VARIABLE, parse_token
 
 FILE_BYTES_MAX = 64 * 1024
 REMEDY = (
-    "the lab's owner prints one with hvlab token. For a cluster across machines, it is in the "
-    f"admin folder that hvlab hosts init wrote. Set {TOKEN_VARIABLE} to it, or send the header "
-    "'Authorization: Bearer TOKEN'."
+    "the lab's owner prints one with hvlab token, in a Compose lab with docker compose exec "
+    "console hvlab token. For a cluster across machines, it is in the admin folder that hvlab "
+    "hosts init wrote, and a coordinator started by hand takes it as --token-file. Set "
+    f"{TOKEN_VARIABLE} to it, or send the header 'Authorization: Bearer TOKEN'."
 )
 WRONG_TOKEN = f"it sent a token that is not valid for this cluster: check its {TOKEN_VARIABLE}"
 REFUSALS = {
@@ -67,8 +68,8 @@ class Authenticator:
 
 def load_tokens(
     full_file: Path | None, read_only_file: Path | None, env: Mapping[str, str]
-) -> Tokens | None:
-    """Return the configured tokens, or None if there are none. Raises ValueError.
+) -> Tokens:
+    """Return the configured tokens, which may be empty. Raises ValueError.
 
     The environment supplies the full token unless a file does.
     """
@@ -79,7 +80,7 @@ def load_tokens(
     read_only = "" if read_only_file is None else _read_token(read_only_file)
     if full and full == read_only:
         raise ValueError("the full and the read-only token are the same: use two different tokens")
-    return Tokens(full, read_only) if full or read_only else None
+    return Tokens(full, read_only)
 
 
 def _read_token(path: Path) -> str:

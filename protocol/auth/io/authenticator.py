@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from protocol.auth.failures import Failure, FailureTable, Problem
 from protocol.auth.handshake import NONCE_BYTES, Acceptor, Initiator, Rejected, Service
-from protocol.auth.secret import SECRET_FILE_VARIABLE, ClusterSecret
+from protocol.auth.secret import ClusterSecret
 from protocol.auth.session import Session
 from protocol.codec import LENGTH, decode, encode_frame
 from protocol.errors import FrameTooBig, FrameTruncated, PeerUnreachable, ProtocolError
@@ -24,11 +24,6 @@ HANDSHAKES_MAX = 128
 
 A further one displaces the oldest, so that idle connections cannot keep members out.
 """
-
-NO_SECRET_WARNING = (
-    "no cluster secret is set, so anyone who can reach the cluster's ports can act as a node or "
-    f"coordinator: pass --secret-file or set {SECRET_FILE_VARIABLE}"
-)
 
 
 class NotAuthenticated(PeerUnreachable):

@@ -14,6 +14,11 @@ from protocol.io.text_file import read_text_file
 RANDOM_BYTES = 32
 FILE_BYTES_MAX = 64 * 1024
 CREATE = "create one with hvlab secret create FILE, or copy the cluster's"
+SECRET_REQUIRED = (
+    "cannot start without a cluster secret, because anyone who reaches the cluster's ports could "
+    f"act as a node or coordinator: {CREATE}, and pass it as --secret-file FILE or in "
+    f"{SECRET_FILE_VARIABLE}"
+)
 
 
 def add_secret_option(parser: argparse.ArgumentParser) -> None:
@@ -23,7 +28,7 @@ def add_secret_option(parser: argparse.ArgumentParser) -> None:
         default=os.environ.get(SECRET_FILE_VARIABLE) or None,
         metavar="FILE",
         help="file of mode 600 with the cluster secret, the same for all agents and coordinators "
-        f"(default: ${SECRET_FILE_VARIABLE}); without it, cluster traffic is not authenticated",
+        f"(required; default: ${SECRET_FILE_VARIABLE})",
     )
 
 

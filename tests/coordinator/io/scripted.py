@@ -20,6 +20,7 @@ from coordinator.io.driver import Driver
 from coordinator.io.program import serve_http
 from coordinator.store.interface import Store
 from lab.common import polling
+from protocol.auth.io.authenticator import Authenticator
 from protocol.errors import PeerUnreachable
 from protocol.installation import DEFAULT_INSTALLATION, Installation
 from protocol.io.clock import boottime
@@ -91,6 +92,7 @@ class ScriptedAgent:
     link: Link | None = None
     closed: asyncio.Event = field(default_factory=asyncio.Event)
     installation: Installation = DEFAULT_INSTALLATION
+    auth: Authenticator | None = None
     storage: Callable[[Any], list[FromAgent]] | None = None
     """What it answers to orders about disks, in tests that are about them."""
 
@@ -121,6 +123,8 @@ class ScriptedAgent:
         self.link = await open_link(host, port, peer="coordinator")
         with contextlib.suppress(PeerUnreachable):
             async with self.link as link:
+                if self.auth is not None:
+                    await link.authenticate(self.auth, WAIT_TIMEOUT_S)
                 await link.send(self.hello())
                 async for message in link:
                     self.received.append(message)

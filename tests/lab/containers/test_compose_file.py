@@ -1,3 +1,4 @@
+from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
 
 import pytest
@@ -65,6 +66,28 @@ def test_only_the_coordinator_publishes_a_port_and_only_on_loopback() -> None:
     assert not any(
         "ports" in service for name, service in made["services"].items() if name not in reached
     )
+
+
+def test_host_has_an_address_only_in_the_operator_network() -> None:
+    jumbo = SMALL.replace("loss: 1%", "mtu: 9000")
+    made = document(parse_topology(f"{jumbo}store: etcd\n"))
+
+    routed = [
+        name
+        for name, network in made["networks"].items()
+        if network.get("driver_opts", {}).get("com.docker.network.bridge.inhibit_ipv4") != "true"
+    ]
+    assert routed == ["lab.operators"]
+
+
+def test_san_trusts_the_containers_of_its_network_but_not_the_host() -> None:
+    made = document(load_topology(ROOT / "compose/topology.yaml"))
+
+    (pool,) = made["networks"]["storage"]["ipam"]["config"]
+    options = [word.partition("=") for word in made["services"]["san"]["command"]]
+    blocks = [IPv4Network(value) for option, _, value in options if option == "--trust"]
+    trusted = {address for block in blocks for address in block}
+    assert trusted == set(IPv4Network(pool["subnet"])) - {IPv4Address(pool["gateway"])}
 
 
 def test_coordinators_share_an_etcd_on_a_private_network() -> None:

@@ -14,6 +14,7 @@ from coordinator.leadership.leading import Phase
 from coordinator.migration.machine import Transferring
 from coordinator.migration.orchestrator import ActiveAttempt
 from coordinator.status.io.metrics import VM_METRICS, VmSample, collect_metrics
+from lab.console_host.monitoring_proxy import BACKEND_PORTS, SCRAPE_PORT
 from lab.containers.compose_file import API
 from lab.net.fabric.layout import DEFAULT_PORTS
 from lab.net.netns.naming import OPERATORS
@@ -101,13 +102,30 @@ def test_dashboard_round_trips_through_the_grafana_model() -> None:
 
 def test_monitoring_services_mount_existing_files_and_bind_to_loopback() -> None:
     services = data("compose.monitoring.yaml")["services"]
+    proxy = services.pop("monitoring")
 
+    assert proxy["networks"] == [OPERATORS]
+    assert all(port.startswith("127.0.0.1:") for port in proxy["ports"])
+    assert [int(port.rpartition(":")[2]) for port in proxy["ports"]] == list(BACKEND_PORTS)
     for service in services.values():
         files = [volume.split(":")[0] for volume in service["volumes"] if volume.startswith("./")]
         assert files
         assert all((FOLDER / file).is_file() for file in files)
-        assert service["networks"] == [OPERATORS]
-        assert all(port.startswith("127.0.0.1:") for port in service["ports"])
+        assert service["network_mode"] == "service:monitoring"
+
+
+def test_prometheus_and_grafana_listen_only_behind_the_proxy() -> None:
+    services = data("compose.monitoring.yaml")["services"]
+    (job,) = data("monitoring/prometheus.yaml")["scrape_configs"]
+    (source,) = data("monitoring/datasource.yaml")["datasources"]
+    grafana = services["grafana"]["environment"]
+    prometheus = f"127.0.0.1:{BACKEND_PORTS[9090]}"
+
+    assert f"--web.listen-address={prometheus}" in services["prometheus"]["command"]
+    assert source["url"] == f"http://{prometheus}"
+    assert grafana["GF_SERVER_HTTP_ADDR"] == "127.0.0.1"
+    assert grafana["GF_SERVER_HTTP_PORT"] == str(BACKEND_PORTS[3000])
+    assert job["proxy_url"] == f"http://127.0.0.1:{SCRAPE_PORT}"
 
 
 def test_prometheus_discovers_coordinators_by_an_alias_in_every_compose_file() -> None:

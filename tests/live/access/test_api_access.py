@@ -83,20 +83,20 @@ def test_only_the_owner_needs_no_token(tmp_path, options):
         folder = Path(lab["state_dir"])
         written = "".join(p.read_text() for p in (folder / "lab.json", *folder.glob("logs/*")))
         assert "no-http" in written
-        assert "api-open" not in written
         assert full[:16] not in written
         assert read_only[:16] not in written
     finally:
         cli.run("down", "--all", "--yes")
 
 
-@pytest.mark.parametrize(("token", "expected"), [("", 200), ("secret", 401)])
-def test_coordinator_started_by_hand_is_open_unless_it_has_a_token(tmp_path, token, expected):
+@pytest.mark.parametrize(("token", "expected"), [("", 401), ("secret", 200)])
+def test_coordinator_started_by_hand_admits_its_user_and_its_token(tmp_path, token, expected):
     reader, writer = os.pipe()
     addresses = ("--listen", "127.0.0.1:0", "--api", "127.0.0.1:0")
     options = ("--state-dir", str(tmp_path / "state"), *addresses, "--ready-fd", str(writer))
+    secret = ("--secret-file", str(tmp_path / "cluster.secret"), "--create-secret")
     with subprocess.Popen(
-        [sys.executable, "-m", "coordinator", *options],
+        [sys.executable, "-m", "coordinator", *options, *secret],
         cwd=ROOT,
         env={**os.environ, "HVLAB_TOKEN": token},
         pass_fds=(writer,),
@@ -107,10 +107,11 @@ def test_coordinator_started_by_hand_is_open_unless_it_has_a_token(tmp_path, tok
             os.close(writer)
             with os.fdopen(reader) as pipe:
                 url = json.loads(pipe.read().removeprefix("ready "))["api"] + "/metrics"
-            assert status(url) == expected
-            assert status(url, token="secret") == 200
+            assert status(url) == 401
+            assert status(url, user=0) == 200
+            assert status(url, token="secret") == expected
         finally:
             process.send_signal(signal.SIGTERM)
         log = process.communicate(timeout=60)[1]
 
-    assert ("level=warning event=api-open" in log) == (not token)
+    assert "Traceback" not in log

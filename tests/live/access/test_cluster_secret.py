@@ -75,8 +75,6 @@ def test_the_secret_is_private_and_in_no_other_file(cli):
 
     assert stat.S_IMODE(path.stat().st_mode) == 0o600
     assert [file for file in files if value in file.read_bytes()] == [path]
-    for name in ("coordinator", "node1"):
-        assert lines_with(record.log_path(name), "no-cluster-secret") == []
 
 
 def test_an_agent_rejects_a_datagram_without_the_secret(cli):
@@ -110,7 +108,7 @@ def test_heartbeats_with_another_secret_are_in_the_status_under_the_senders_name
     assert f"with node2 at {sender} (1 time, seen by node1)" in cli.call("status")[1]
 
 
-def test_agents_with_another_secret_or_none_are_logged_once_and_listed(cli, tmp_path):
+def test_agents_with_another_secret_are_logged_once_and_listed(cli, tmp_path):
     other, record = tmp_path / "other.secret", cli.home.lab("secret")
     assert cli.data("secret", "create", str(other)) == {"file": str(other)}
     assert "already exists" in cli.call("secret", "create", str(other))[2]
@@ -120,23 +118,34 @@ def test_agents_with_another_secret_or_none_are_logged_once_and_listed(cli, tmp_
         return len(rows) == 2 and all(row["count"] >= 3 for row in rows) and rows
 
     with (
-        agent(cli, "bare", tmp_path) as bare_log,
+        agent(cli, "stray", tmp_path, "--secret-file", str(other)) as stray_log,
         agent(cli, "wrong", tmp_path, "--secret-file", str(other)) as wrong_log,
     ):
-        bare, wrong = until(repeated)
+        stray, wrong = until(repeated)
         shown = cli.call("status")[1]
 
-    assert (bare["peer"], wrong["peer"]) == ("bare", "wrong")
-    assert "it has no cluster secret" in bare["reason"]
+    assert (stray["peer"], wrong["peer"]) == ("stray", "wrong")
+    assert "secret differs" in stray["reason"]
     assert "secret differs" in wrong["reason"]
     assert "secret differs" in shown
-    assert len(lines_with(bare_log, "no-cluster-secret")) == 1
-    for row, log in ((bare, bare_log), (wrong, wrong_log)):
+    for row, log in ((stray, stray_log), (wrong, wrong_log)):
         theirs = lines_with(record.log_path("coordinator"), f"peer={row['peer']} ")
         ours = lines_with(log, "authentication-failed")
         assert 1 <= len(theirs) < row["count"]
         assert 1 <= len(ours) < row["count"]
     assert [node["name"] for node in cli.data("status")["nodes"]] == ["node1", "node2"]
+
+
+def test_an_agent_does_not_start_without_a_secret(cli, tmp_path):
+    argv = agent_argv(cli, "bare", tmp_path)
+
+    done = subprocess.run(
+        argv, cwd=ROOT, env=cli.env, capture_output=True, text=True, timeout=WITHIN_S
+    )
+
+    assert done.returncode == EXIT_USAGE
+    assert "hvlab secret create" in done.stderr
+    assert not (tmp_path / "bare").exists()
 
 
 def test_a_secret_file_that_others_can_read_is_a_usage_error(cli, tmp_path):

@@ -1,5 +1,6 @@
-"""A lab's etcd and SAN serve its owner, and no other user of the machine."""
+"""A lab's etcd and SAN serve its owner, and no other user of the machine or web page."""
 
+import asyncio
 import socket
 
 import pytest
@@ -7,6 +8,7 @@ import pytest
 from protocol.iscsi.text import write_text
 from tests.live.cli import Cli
 from tests.live.wires import needs_rights
+from tests.san.io.serving import serving
 from tests.support.needs import needs_program
 from tests.support.other_user import ask, needs_other_user, other_users_socket
 
@@ -21,6 +23,7 @@ store: etcd
 san: {networks: [lan], luns: [{name: d1, size: 64MiB}]}
 """
 GET_VERSION = b"GET /version HTTP/1.0\r\n\r\n"
+FROM_WEB_PAGE = b"GET /version HTTP/1.1\r\nHost: 127.0.0.1\r\nOrigin: http://page.invalid\r\n\r\n"
 LOGIN_RESPONSE = b"\x23"
 
 
@@ -41,6 +44,9 @@ def check_lab(record):
         peer = member.argv[member.argv.index("--initial-advertise-peer-urls") + 1]
         for url in (member.url, peer):
             check_only_owner_is_served(url, GET_VERSION, b"HTTP/1.0 200")
+            host, _, port = url.removeprefix("http://").rpartition(":")
+            refusal = ask(socket.socket(), (host, int(port)), FROM_WEB_PAGE)
+            assert refusal.startswith(b"HTTP/1.1 403"), url
     if record.fabric == "loopback":
         check_only_owner_is_served(record.san.portals[0], discovery_login(), LOGIN_RESPONSE)
 
@@ -69,3 +75,15 @@ def test_etcd_and_san_refuse_other_users_also_after_a_restart_and_a_resume(tmp_p
             assert ("from uid 65534" in log) == (name == "e1" or fabric == "loopback")
     finally:
         cli.run("down", "--all", "--yes")
+
+
+async def test_san_started_by_hand_serves_its_user_and_a_trusted_subnet(tmp_path):
+    async with serving(tmp_path, "--trust", "127.0.0.2") as san:
+        portal = san.portal.removeprefix("iscsi://")
+        host, _, port = portal.rpartition(":")
+
+        def check():
+            check_only_owner_is_served(portal, discovery_login(), LOGIN_RESPONSE)
+            return ask(other_users_socket(), (host, int(port)), discovery_login(), "127.0.0.2")
+
+        assert (await asyncio.to_thread(check)).startswith(LOGIN_RESPONSE)

@@ -74,6 +74,7 @@ class Site:
             *(sys.executable, "-m", "coordinator", "--state-dir", self.folder / name),
             *("--leader-name", name, "--listen", f"{HOST}:0", "--api", f"{HOST}:0"),
             *("--api-cert", self.cert, "--api-key", self.key, "--log-format", "json"),
+            *("--secret-file", self.folder / "cluster.secret", "--create-secret"),
             *("--store", "etcd", "--etcd", self.etcd_url, "--etcd-ca", self.ca.file),
             *("--etcd-cert", self.cert, "--etcd-key", self.key),
             *("--etcd-user", "hvlab", "--etcd-password-file", password),

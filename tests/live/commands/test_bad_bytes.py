@@ -238,6 +238,7 @@ def test_a_coordinator_whose_ports_are_in_use_is_refused(
     assert "in use" in stderr
 
     free = [sys.executable, "-m", "coordinator", "--listen", "127.0.0.1:0"]
+    free += ["--secret-file", str(tmp_path / "cluster.secret"), "--create-secret"]
     api = urlsplit(unchanged_lab.record.api).netloc
     stderr = refused([*free, "--state-dir", str(tmp_path / "other"), "--api", api])
     assert "port 8480 for the API" in stderr

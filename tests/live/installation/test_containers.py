@@ -1,7 +1,6 @@
 """Runs `make compose-test` on a machine whose Docker engine is installed but not running."""
 
 import os
-import secrets
 import subprocess
 import sys
 from pathlib import Path
@@ -29,7 +28,7 @@ def test_compose_lab_starts_passes_its_demo_and_is_removed() -> None:
     done = subprocess.run(
         [sys.executable, "-m", "lab.containers", "test", *options],
         cwd=ROOT,
-        env={**os.environ, "HVLAB_TOKEN": secrets.token_hex(), "HVLAB_MIGRATION_PREFIX": "10.77.2"},
+        env={**os.environ, "HVLAB_MIGRATION_PREFIX": "10.77.2"},
         capture_output=True,
         text=True,
         timeout=WITHIN_S,
@@ -38,6 +37,7 @@ def test_compose_lab_starts_passes_its_demo_and_is_removed() -> None:
 
     assert done.returncode == 0, done.stdout + done.stderr
     assert "the console and the API need a token" in done.stdout
+    assert "another user can neither use the API nor reach the SAN" in done.stdout
     assert "after a restart" in done.stdout
     assert "the host's connection survives its migration" in done.stdout
     assert "owned by the user" in done.stdout

@@ -266,7 +266,6 @@ def test_one_client_and_one_writing_guest_last_through_all_documented_steps(
 
     logs = machines.run('for host in alpha beta gamma; do ssh $host "cat $host/logs/*"; done')
     assert "Traceback" not in logs
-    assert "no-cluster-secret" not in logs
 
     machines.run("ssh gamma 'hvlab hosts stop gamma --now; mv gamma/state/san unmounted'")
     assert "state/san/luns/" in machines.run("ssh gamma hvlab hosts start gamma", check=False)

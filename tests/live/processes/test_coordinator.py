@@ -14,6 +14,10 @@ from typing import Any
 import aiohttp
 
 from tests.coordinator.io.scripted import WAIT_TIMEOUT_S, Operator, ScriptedAgent
+from tests.support.cluster_secret import (
+    authenticator,
+    secret_in_environment,  # noqa: F401 - a fixture
+)
 
 ROOT = Path(__file__).parents[3]
 START_TIMEOUT_S = 120.0  # the imports alone take many seconds on a busy machine
@@ -87,7 +91,7 @@ async def refusal(*args: str) -> tuple[int | None, str]:
 
 async def test_a_cluster_of_one_runs_a_vm_and_its_coordinator_ends_cleanly(tmp_path: Path) -> None:
     async with running(tmp_path / "state") as it:
-        await it.operator.form(ScriptedAgent("node1"))
+        await it.operator.form(ScriptedAgent("node1", auth=authenticator("node1")))
         status, vm = await it.operator.post("/vms", name="sql01", memory="1MiB")
         assert (status, vm["node"]) == (201, "node1")
         await it.operator.until("/vms/sql01", state="Online")
@@ -105,7 +109,7 @@ async def test_a_cluster_of_one_runs_a_vm_and_its_coordinator_ends_cleanly(tmp_p
 async def test_killed_coordinator_recovers_all_acknowledged_changes(
     tmp_path: Path,
 ) -> None:
-    agent = ScriptedAgent("node1")
+    agent = ScriptedAgent("node1", auth=authenticator("node1"))
     async with running(tmp_path) as it:
         await it.operator.form(agent)
         await it.operator.post("/vms", name="sql01", memory="1MiB")

@@ -9,6 +9,7 @@ from agent.policies import BUILT_IN
 from agent.policies.io import loader
 from agent.policies.io.loader import load_policies, load_policy_file
 from protocol.errors import Refused
+from tests.support.cluster_secret import secret_in_environment  # noqa: F401 - a fixture
 
 GOOD = """
 from dataclasses import dataclass

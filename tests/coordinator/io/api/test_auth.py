@@ -88,6 +88,66 @@ async def test_event_stream_of_the_cli_sends_the_token(monkeypatch):
     assert caught.value.code == "invalid-token"
 
 
+@pytest.mark.parametrize("connect", [Client, lambda url: Api([url])], ids=["cli", "package"])
+async def test_clients_read_a_token_file_unless_a_token_is_set(connect, tmp_path, monkeypatch):
+    (tmp_path / "token").write_text("full\n")
+    monkeypatch.setenv("HVLAB_TOKEN_FILE", str(tmp_path / "token"))
+    async with api_of_another_user() as url:
+        monkeypatch.setenv("HVLAB_TOKEN", "")
+        assert await connect(url).post("/thing", {}) == {"done": True}
+
+        monkeypatch.setenv("HVLAB_TOKEN", "read")
+        with pytest.raises((RequestRefused, Refused), match="read-only"):
+            await connect(url).post("/thing", {})
+
+        monkeypatch.delenv("HVLAB_TOKEN")
+        (tmp_path / "token").unlink()
+        with pytest.raises((UsageError, Refused), match="HVLAB_TOKEN_FILE"):
+            await connect(url).get("/thing")
+
+
+def install_docker(folder, monkeypatch, published, token):
+    """Stand in for the docker command, with one container that publishes a port."""
+    script = f"""#!/bin/sh
+    case $1 in
+    ps) echo 'c1 {published}->8480/tcp';;
+    exec) echo {token};;
+    esac
+    """
+    (folder / "docker").write_text(script)
+    (folder / "docker").chmod(0o700)
+    monkeypatch.setenv("PATH", str(folder))
+
+
+@pytest.mark.parametrize("given", ["", "of-another-lab"])
+@pytest.mark.parametrize("connect", [Client, lambda url: Api([url])], ids=["cli", "package"])
+async def test_clients_find_the_token_of_a_compose_lab(connect, given, tmp_path, monkeypatch):
+    monkeypatch.setenv("HVLAB_TOKEN", given)
+    async with api_of_another_user() as url:
+        install_docker(tmp_path, monkeypatch, url.removeprefix("http://"), "full")
+
+        assert await connect(url).post("/thing", {}) == {"done": True}
+
+
+async def test_token_of_a_compose_lab_goes_to_no_other_port(tmp_path, monkeypatch):
+    monkeypatch.delenv("HVLAB_TOKEN", raising=False)
+    install_docker(tmp_path, monkeypatch, f"{HOST}:1", "full")
+    async with api_of_another_user() as url:
+        with pytest.raises(RequestRefused) as caught:
+            await Client(url).get("/thing")
+
+    assert caught.value.code == "token-required"
+
+
+async def test_refused_token_of_a_compose_lab_is_tried_only_once(tmp_path, monkeypatch):
+    async with api_of_another_user() as url:
+        install_docker(tmp_path, monkeypatch, url.removeprefix("http://"), "stale")
+        with pytest.raises(RequestRefused) as caught:
+            await Client(url).get("/thing")
+
+    assert caught.value.code == "invalid-token"
+
+
 def test_openapi_describes_the_token():
     described = document(ROUTES)
 
@@ -111,8 +171,8 @@ def test_lab_creates_missing_token_files_and_keeps_the_others(tmp_path):
 
 
 def test_token_comes_from_environment_without_token_file():
-    assert load_tokens(None, None, {}) is None
-    assert load_tokens(None, None, {"HVLAB_TOKEN": ""}) is None
+    assert load_tokens(None, None, {}) == Tokens()
+    assert load_tokens(None, None, {"HVLAB_TOKEN": ""}) == Tokens()
     assert load_tokens(None, None, {"HVLAB_TOKEN": "a"}) == Tokens(full="a")
 
 
@@ -136,10 +196,14 @@ def test_unusable_token_file_is_refused(tmp_path, text, mode, problem):
     assert "secret" not in str(caught.value).replace(str(path), "")
 
 
-def test_compose_coordinator_takes_its_token_from_the_environment():
+def test_compose_coordinator_creates_a_token_unless_the_environment_has_one():
     topology = parse_topology("name: a\nnetworks: {lan: {subnet: 10.0.1.0/24}}\nnodes: {n1: }")
 
     service = compose_file.document(topology)["services"]["coordinator"]
 
-    assert service["environment"] == {"HVLAB_TOKEN": "${HVLAB_TOKEN:-}"}
+    assert service["environment"] == {
+        "HVLAB_TOKEN": "${HVLAB_TOKEN:-}",
+        "HVLAB_TOKEN_FILE": "/var/lib/hvlab/secret/api-token",
+    }
+    assert "--create-secret" in service["command"]
     assert "--token-file" not in service["command"]
