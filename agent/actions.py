@@ -21,6 +21,7 @@ from protocol.messages import (
     HeartbeatMessage,
     MigrationMessage,
     ProbeIsos,
+    ProbeWitness,
     RecordingOrder,
 )
 from protocol.migration_options import MigrationOptions
@@ -476,6 +477,7 @@ Action = (
     | MapMemory
     | RunMeasurement
     | ProbeIsos
+    | ProbeWitness
     | RecordingOrder
     | Connect
     | Reconnect

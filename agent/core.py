@@ -72,6 +72,7 @@ from protocol.messages import (
     Ping,
     Pong,
     ProbeIsos,
+    ProbeWitness,
     ProposeView,
     ReadRecording,
     ReadWitnessCopy,
@@ -736,7 +737,7 @@ class AgentCore:
                 return sampling.on_order(query, self.vms, self.config, is_migrating)
             case RecordWrites():
                 return sampling.on_record(query, self.vms, self.attempts.is_migrating(query.vm))
-            case ProbeIsos() | ReadRecording():
+            case ProbeIsos() | ProbeWitness() | ReadRecording():
                 return [query]
             case ChangeInstallation():
                 return self._change_installation(query)

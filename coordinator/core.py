@@ -66,6 +66,7 @@ from coordinator.migration.scheduler import QueueScheduler
 from coordinator.networks.network_monitor import NetworkMonitor
 from coordinator.properties import SetPropertiesPlan
 from coordinator.quorum.reconfigure import AdjustVotes, adjusted_votes
+from coordinator.quorum.witness_probes import WitnessProbes
 from coordinator.registration import Registration
 from coordinator.requests import Declined, Request, Unknown
 from coordinator.resources.witness_restarts import WitnessRestarts
@@ -148,6 +149,7 @@ class CoordinatorCore:
             Recordings(context),
             NodeClearer(context),
             NewNodeProbes(context, resubmit=self._on_request),
+            WitnessProbes(context, resubmit=self._on_request),
             ChangeConfirmations(context),
             ReservationClearer(context),
             VolumeChecks(context),

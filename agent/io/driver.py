@@ -56,6 +56,7 @@ from agent.vm.spec_events import ApplySpec, RenameGuest
 from agent.witness.io.folder import WitnessRunner
 from agent.witness.io.folder_db_copy import CopyRunner
 from agent.witness.io.locator import WitnessLocator
+from agent.witness.io.prober import start_probe
 from protocol.auth.io.authenticator import NO_SECRET, Authenticator
 from protocol.errors import NotReady
 from protocol.io.realtime import ProcessBoost
@@ -63,6 +64,7 @@ from protocol.messages import (
     DiskIoReported,
     Ping,
     ProbeIsos,
+    ProbeWitness,
     ReadRecording,
     RecordWrites,
     RouteReport,
@@ -150,12 +152,12 @@ class Driver:
         self._breakpoints = StepBreakpoints(
             state.path, lambda lost: loop.call_soon(self._feed, lost)
         )
-        locator = WitnessLocator(None if disks is None else disks.witnesses, copied)
+        self._locator = WitnessLocator(None if disks is None else disks.witnesses, copied)
         self._witness = WitnessRunner(
-            self._feed, loop.call_later, loop.call_soon_threadsafe, locator.records
+            self._feed, loop.call_later, loop.call_soon_threadsafe, self._locator.records
         )
         self._db_copies = CopyRunner(
-            self._feed, loop.call_later, loop.call_soon_threadsafe, locator.copies
+            self._feed, loop.call_later, loop.call_soon_threadsafe, self._locator.copies
         )
         self._core: AgentCore | None = None
         self._boot = secrets.token_hex(10)
@@ -350,6 +352,8 @@ class Driver:
                     self._vms.wake_all()
             case actions.ReadWitness() | actions.WriteWitness():
                 self._witness.submit(action)
+            case ProbeWitness():
+                start_probe(action, self._locator, self._feed)
             case actions.StoreDbCopy() | actions.FetchDbCopy():
                 self._db_copies.submit(action)
             case actions.SendToCoordinator(message):

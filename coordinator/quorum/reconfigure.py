@@ -22,7 +22,7 @@ from coordinator.quorum.voters import (
     nodes_awaiting_vote,
     responsive_members,
 )
-from coordinator.quorum.witnesses import check_location, check_mode, check_supported
+from coordinator.quorum.witnesses import KIND_LABELS, check_location, check_mode, check_supported
 from coordinator.requests import Declined, Request
 from coordinator.storage.disks import quorum_disk
 from coordinator.store.rows import CLUSTER, VIEW, ViewRow, node_key
@@ -52,14 +52,16 @@ class SetQuorum(Request):
 
     mode: QuorumMode
     witness: Witness | None
+    probe_failure: str | None = None
+    """Empty if all members can use the witness, None until they tried. `WitnessProbes` sets it."""
 
 
 class SetQuorumPlan(Operation[SetQuorum]):
-    """Set-ClusterQuorum: change the mode or the witness."""
+    """Set-ClusterQuorum: change the mode or the witness. It is dropped if it needs a probe."""
 
     answered_when_held = True
 
-    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined | None:
         row, mode, witness = core_state.cache.view, self.body.mode, self.body.witness
         if row is None:
             return NO_CLUSTER
@@ -74,8 +76,7 @@ class SetQuorumPlan(Operation[SetQuorum]):
                 return named
             witness = named
         if witness and (refusal := check_location(core_state, witness, core_state.cache.nodes)):
-            log_entry = entries.witness_rejected(witness.name, refusal.message)
-            return WriteSet(log_entries=(log_entry,), answer=refusal)
+            return _rejection(witness, refusal)
         config = next_config(core_state, mode=(mode, witness))
         if are_same_votes(config, row.view.votes):
             return WriteSet()
@@ -83,6 +84,12 @@ class SetQuorumPlan(Operation[SetQuorum]):
             return refusal
         if refusal := check_vote_change(core_state, config, responsive_members(core_state)):
             return refusal
+        current = row.view.votes.witness
+        if witness is not None and (current is None or current.path != witness.path):
+            if self.body.probe_failure is None:
+                return None
+            if self.body.probe_failure:
+                return _rejection(witness, _unusable(witness, self.body.probe_failure))
         log_entry = entries.quorum_changed(mode.value, None if witness is None else witness.name)
         puts = (
             (VIEW, changed_view(core_state, config)),
@@ -92,6 +99,19 @@ class SetQuorumPlan(Operation[SetQuorum]):
 
     def answer(self, state: CoreState) -> dict[str, object]:
         return quorum_summary(state)
+
+
+def _unusable(witness: Witness, failure: str) -> Declined:
+    message = (
+        f"The quorum was not changed to use {KIND_LABELS[witness.kind]} at {witness.path}, because "
+        f"{failure.removesuffix('.')}. Correct that, or choose another witness."
+    )
+    return Declined(ErrorCode.BAD_WITNESS, message)
+
+
+def _rejection(witness: Witness, refusal: Declined) -> WriteSet:
+    log_entry = entries.witness_rejected(witness.name, refusal.message)
+    return WriteSet(log_entries=(log_entry,), answer=refusal)
 
 
 @dataclass(frozen=True, slots=True)

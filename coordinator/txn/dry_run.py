@@ -25,7 +25,7 @@ class DryRunPlan(RequestPlan):
         writes = self.plan.prepare(core_state)
         if isinstance(writes, WriteSet):
             return writes.answer or WriteSet()  # the empty transaction confirms leadership
-        return writes
+        return writes or WriteSet()  # a plan that asks the nodes first has passed so far
 
     def answer(self, state: CoreState) -> dict[str, Any]:
         return {}

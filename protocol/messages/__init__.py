@@ -178,12 +178,19 @@ from protocol.messages.volumes import (
     VolumeRequest,
     WriteFile,
 )
+from protocol.messages.witness_probes import ProbeWitness, WitnessProbed
 
 HeartbeatMessage = Heartbeat | HeartbeatAnswer
 RecordingOrder = RecordWrites | ReadRecording
-AgentQuery = RecordingOrder | ProbeIsos | SampleWrites | Measure | ChangeInstallation
+AgentQuery = RecordingOrder | ProbeIsos | ProbeWitness | SampleWrites | Measure | ChangeInstallation
 AgentReply = (
-    WritesRecorded | IsosProbed | WritesForecast | MemoryMap | Measured | InstallationChanged
+    WritesRecorded
+    | IsosProbed
+    | WitnessProbed
+    | WritesForecast
+    | MemoryMap
+    | Measured
+    | InstallationChanged
 )
 StorageOrder = (
     UseDisks

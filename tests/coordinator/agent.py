@@ -20,6 +20,7 @@ from protocol.messages import (
     Migrate,
     Ping,
     Pong,
+    ProbeWitness,
     Progress,
     ProposeView,
     ReadWitnessCopy,
@@ -43,6 +44,7 @@ from protocol.messages import (
     WitnessChanged,
     WitnessCopyPart,
     WitnessCopyWritten,
+    WitnessProbed,
     WitnessRetired,
     WitnessStatus,
     WriteWitnessCopy,
@@ -122,6 +124,9 @@ class FakeAgent:
     memory_bytes: int = 1024 * MIB
     boot_count: int = 1
     applies_changes: bool = True
+    witness_problem: str | None = ""
+    """Its answer to the probe of a new witness. With None it gives none."""
+
     cluster: ClusterId | None = None
     term: Term = Term(0)
     view: View | None = None
@@ -296,6 +301,8 @@ class FakeAgent:
                 self.shown(view)
             case Measure() if is_join_probe(message):
                 self.send(answer_probe(message, self.reachable))
+            case ProbeWitness() if self.witness_problem is not None:
+                self.send(WitnessProbed(*head, message.request, self.witness_problem))
             case Arbitrate():
                 self.arbitrate(message)
             case RetireWitness(votes=votes, view=number):

@@ -86,6 +86,19 @@ class WitnessFolder:
         self._prune(version + 1 - VERSIONS_RETAINED)
         return True
 
+    def check_writable(self) -> None:
+        """Do what a write does, under temporary names. Raises `ClusterError` on failure."""
+        first, second = (self.path / f".fresh-0-{uuid.uuid4().hex}" for _ in range(2))
+        try:
+            try:
+                self._write_synced(first, bytes(1))
+                os.link(first, second)
+            finally:
+                first.unlink(missing_ok=True)
+                second.unlink(missing_ok=True)
+        except OSError as error:
+            raise self._unreachable_error(error) from error
+
     def _try_link(self, temp_path: Path, version: int) -> bool:
         try:
             os.link(temp_path, self._record_path(version))

@@ -11,9 +11,12 @@ from agent.forecast import sampling
 from agent.forecast.prediction import Sample
 from agent.validation import answers
 from agent.validation.actions import RunMeasurement
+from agent.witness import probe as witness_probe
 from lab.verify.simulation.echoes import probe_peers
 from lab.verify.simulation.guest import SimWorker
+from lab.verify.simulation.witness import Failed, ReadResult
 from protocol.messages import (
+    ProbeWitness,
     ReadRecording,
     RecordingOrder,
     RecordWrites,
@@ -71,6 +74,16 @@ def query_handlers(agent: "SimAgent") -> dict[type[Any], Callable[[Any], None]]:
             )
         )
 
+    def probe_witness(order: ProbeWitness) -> None:
+        def on_answer(result: ReadResult | Failed) -> None:
+            if isinstance(result, Failed):
+                agent.feed(witness_probe.answer(order, result.reason))
+            else:
+                agent.feed(witness_probe.answer_read(order, result.record))
+
+        witness = agent.cluster.witnesses[order.witness.path]
+        witness.read(agent.node, lambda result: agent.call_soon(on_answer, result))
+
     def record(order: RecordingOrder) -> None:
         reason = "A simulated guest cannot be recorded: use a lab."
         agent.feed(QueryAnswered(sampling.recording_reply(order, reason)))
@@ -79,6 +92,7 @@ def query_handlers(agent: "SimAgent") -> dict[type[Any], Callable[[Any], None]]:
         SampleWrites: sample,
         RunMeasurement: measure,
         ProbeIsos: probe,
+        ProbeWitness: probe_witness,
         RecordWrites: record,
         ReadRecording: record,
     }

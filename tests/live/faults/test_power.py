@@ -37,10 +37,11 @@ async def test_shutdown_waits_for_a_change_of_the_witness(tmp_path, monkeypatch)
     nodes: {node1: {}, node2: {}}
     quorum: {witness: {share: first}}
     """
-    (tmp_path / "second").mkdir()
-    change = ("quorum", "set", "NodeAndFileShareMajority", "--witness", tmp_path / "second")
     async with Lab(topology=topology) as lab, asyncio.TaskGroup() as group:
         await lab.expect(lambda now: now.votes.present == 3)
+        # The folder stays the same, because paused nodes could not probe another.
+        folder = (await lab.run("quorum", "show"))["witness"]["path"]
+        change = ("quorum", "set", "NodeAndDiskMajority", "--witness", folder)
         for node in lab.nodes:  # the change stays pending until they acknowledge it
             await lab.fault("pause", node)
         group.create_task(lab.run(*change))

@@ -1,0 +1,27 @@
+"""Messages by which the coordinator learns whether the nodes can use a new witness."""
+
+from dataclasses import dataclass
+from typing import ClassVar
+
+from protocol.messages.header import Header
+from protocol.names import Witness
+
+
+@dataclass(frozen=True, slots=True)
+class ProbeWitness(Header):
+    """Try the witness without acquiring it. The reply is `WitnessProbed`, with this `request`."""
+
+    wire_revision: ClassVar[int] = 8
+
+    request: int
+    witness: Witness
+
+
+@dataclass(frozen=True, slots=True)
+class WitnessProbed(Header):
+    """`problem` says why the node cannot use the witness; empty if it can."""
+
+    wire_revision: ClassVar[int] = 8
+
+    request: int
+    problem: str
