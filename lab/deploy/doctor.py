@@ -114,7 +114,7 @@ def user_namespace_problem() -> str | None:
 
 
 def check_user_namespaces() -> Check:
-    cost = "--rootless does not work"
+    cost = "--rootless does not work, and a rehearsal needs root or --online"
     return Check("user namespaces", user_namespace_problem(), cost, rootless.REMEDY)
 
 

@@ -448,9 +448,9 @@ class Topology(Part):
             return self
         return self.model_copy(update={"accelerator": wanted})
 
-    def with_strict(self) -> "Topology":
-        """Return a copy that describes a strict lab."""
-        return self.model_copy(update={"strict": True})
+    def with_strict(self, is_strict: bool = True) -> "Topology":
+        """Return a copy that describes a strict lab, or a lenient one."""
+        return self.model_copy(update={"strict": is_strict})
 
     def with_winrm(self, enabled: bool) -> "Topology":
         """Return a copy whose nodes have WinRM endpoints, or have none."""

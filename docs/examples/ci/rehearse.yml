@@ -17,11 +17,11 @@ jobs:
       - uses: actions/checkout@v5
       - name: Install qemu-img, which exports and imports VHDX files
         run: sudo apt-get update && sudo apt-get install -y --no-install-recommends qemu-utils
-      - name: Allow user namespaces, with which --offline cuts the network
+      - name: Allow user namespaces, with which a rehearsal cuts the network
         run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - run: pipx install "$HVLAB_SOURCE"
       - run: >
-          hvlab rehearse patch.ps1 --personality 2022 --strict --offline --annotations
+          hvlab rehearse patch.ps1 --personality 2022 --annotations
           --shard ${{ matrix.shard }}/${{ strategy.job-total }}
           --junit shard-${{ matrix.shard }}.xml --html shard-${{ matrix.shard }}.html
       - uses: actions/upload-artifact@v6

@@ -11,11 +11,11 @@ import typer
 
 from cli.errors import Interrupted, UsageError, error_json
 from cli.io.event_loop import STOPPED
-from cli.io.runner import prompt_terminal, run
+from cli.io.runner import run
 from cli.session import Json, examples
 from hvlab.io.fork_server import use_fork_server
 from lab.commands.inventory import check_groups
-from lab.commands.labs import PersonalityOption, StrictOption, home, print_json, progress_printer
+from lab.commands.labs import PersonalityOption, home, print_json, progress_printer
 from lab.commands.verify.scenarios import check_folders
 from lab.commands.verify.script_arguments import CommandWithScriptArguments
 from lab.process.interrupts import cancel_on_signals
@@ -30,6 +30,7 @@ TOPOLOGY, TIMEOUT, HANG_AFTER = "sample", "5min", "65min"
 
 
 def rehearse(
+    ctx: typer.Context,
     script: Annotated[
         str,
         typer.Argument(
@@ -44,7 +45,15 @@ def rehearse(
         str, typer.Option(metavar="FILE", help="Topology file, or a built-in name.")
     ] = TOPOLOGY,
     personality: PersonalityOption = None,
-    strict: StrictOption = False,
+    strict: Annotated[
+        bool | None,
+        typer.Option(
+            "--strict/--no-strict",
+            help="Refuse what that version of Windows refuses, and use its defaults. Default: "
+            "strict, unless the topology has strict: false.",
+            show_default=False,
+        ),
+    ] = None,
     cluster_name: Annotated[
         str | None,
         typer.Option(metavar="NAME", help="Name of the cluster. Default: as in the topology."),
@@ -86,11 +95,11 @@ def rehearse(
     is_offline: Annotated[
         bool,
         typer.Option(
-            "--offline",
-            help="Record mail and web requests instead of sending them. Where user namespaces "
-            "are allowed, also run the labs without a network.",
+            "--offline/--online",
+            help="Run without a network, and record mail and web requests. With --online, every "
+            "run really sends them.",
         ),
-    ] = False,
+    ] = True,
     accepted: Annotated[
         list[str] | None,
         typer.Option(
@@ -173,7 +182,7 @@ def rehearse(
     from lab.report.page import Machine
     from lab.topology.effects import unused_keys
     from lab.verify.scenarios.results import EXIT_CODES
-    from lab.windows.rehearsal import labs, report
+    from lab.windows.rehearsal import labs, report, surroundings
     from lab.windows.rehearsal.acceptances import Acceptances
     from lab.windows.rehearsal.annotations import as_annotations
     from lab.windows.rehearsal.findings import Code
@@ -185,7 +194,6 @@ def rehearse(
     from lab.windows.rehearsal.setup_file import load_setup_file, set_up
     from lab.windows.rehearsal.stubs import load_stub_file
     from lab.windows.rehearsal.subject import typed_path
-    from lab.windows.rehearsal.surroundings import surroundings
     from lab.windows.rehearsal.trial import Setup
     from protocol.windows.personalities import Personality
 
@@ -214,7 +222,8 @@ def rehearse(
         *(["--command"] if is_program else []),
         *(["--topology", topology] if topology != TOPOLOGY else []),
         *(["--personality", personality] if personality else []),
-        *(["--strict"] if strict else []),
+        *([] if strict is None else ["--strict" if strict else "--no-strict"]),
+        *([] if is_offline else ["--online"]),
         *(["--cluster-name", cluster_name] if cluster_name else []),
         *(["--node-names", node_names] if node_names else []),
         *([f"--setup={setup_file.name}"] if setup_file else []),
@@ -234,12 +243,17 @@ def rehearse(
     fitting = labs.count_fitting(setup.topology)
     for message in unused_keys(setup.topology):
         typer.echo(f"{setup.topology.name}: {message}", err=True)
+    note = progress_printer(as_json)
+    if is_offline:
+        surroundings.check_offline()
+    labs.prepare_machine(setup.topology, note)  # it may download
+    if is_offline:  # before the stub files run for the first time
+        ctx.with_resource(surroundings.offline())
     subject, stubs, outline = inspect(setup.subject, stub_files, setup.timeout_s)
     if function:
         outline = replace(outline, uncalled=())
     setup = replace(setup, stub_files=stubs.files)
-    is_offline = _warn(subject, stubs, is_offline=is_offline, may_ask=not as_json)
-    options += ["--offline"] if is_offline else []
+    _warn(subject, stubs, is_offline=is_offline)
     results = Results(
         subject=subject,
         personality=Personality(setup.topology.personality),
@@ -250,25 +264,22 @@ def rehearse(
         outline=outline,
         acceptances=acceptances,
     )
+    if is_offline:
+        results.notes.append(surroundings.OFFLINE_NOTE)
     machine = Machine.current()
     os.environ.pop("HVLAB_TOKEN", None)  # it is another lab's, and the new labs would refuse it
-    note = progress_printer(as_json)
     rehearsal = Rehearsal(setup, results, lambda line: note(report.printable(line)))
     note(report.printable(f"The labs have {results.lab}."))
     interruption = {}
     try:
-        labs.prepare_machine(setup.topology, note)  # it may download
         with (
             labs.private_homes(home(), jobs or fitting) as homes,
-            surroundings(stubs, is_offline=is_offline) as network,
+            surroundings.installed(stubs),
             use_fork_server(),
+            set_up(setup, setup_file, home(), note) as prepared,
         ):
-            if network.note:
-                typer.echo(network.note, err=True)
-                results.notes.append(network.note)
-            with set_up(setup, setup_file, home(), note) as prepared:
-                rehearsal.setup = prepared
-                run(cancel_on_signals(rehearsal.run(selection, homes)))
+            rehearsal.setup = prepared
+            run(cancel_on_signals(rehearsal.run(selection, homes)))
     except (Interrupted, KeyboardInterrupt):  # the results so far are worth a report
         interruption = error_json(Interrupted(STOPPED))
     finally:
@@ -310,7 +321,7 @@ def _topology(
     cluster_name: str | None,
     node_names: str | None,
     *,
-    is_strict: bool,
+    is_strict: bool | None,
 ) -> "Topology":
     from lab.topology.topology import builtin, find_topology
     from lab.windows.rehearsal.node_names import with_node_names
@@ -322,7 +333,9 @@ def _topology(
         topology = builtin(name, personality=personality)
     else:
         raise UsageError(f"--node-names changes only the default topology: name them in {name}")
-    if is_strict:
+    if is_strict is not None:
+        topology = topology.with_strict(is_strict)
+    elif "strict" not in topology.model_fields_set:
         topology = topology.with_strict()
     if cluster_name is not None:
         topology = topology.with_name(cluster_name)
@@ -349,29 +362,16 @@ def _check_not_overwritten(inputs: list[str], reports: list[Path | None]) -> Non
         taken.append(file.resolve())
 
 
-def _warn(subject: "Subject", stubs: "Stubs", *, is_offline: bool, may_ask: bool) -> bool:
-    """Say what the runs can do to the world, also with --json. A person is asked first.
-
-    Return whether to run offline.
-    """
+def _warn(subject: "Subject", stubs: "Stubs", *, is_offline: bool) -> None:
+    """Say what the runs can do to the world, also with --json."""
     from lab.windows.rehearsal.report import printable
     from lab.windows.rehearsal.surroundings import describe_outside_commands
 
     warning = f"{subject.name} will run many times, with your rights on this machine."
     typer.echo(printable(warning), err=True)
-    if not (commands := printable(", ".join(describe_outside_commands(subject, stubs)))):
-        return is_offline
-    if is_offline:
-        typer.echo(f"These are known to reach outside a lab: {commands}", err=True)
-        return True
-    typer.echo(f"These may reach outside the lab, each time: {commands}", err=True)
-    typer.echo("--offline records mail and web requests instead of sending them.", err=True)
-    answer = prompt_terminal("Go on? [y]es, [o]ffline, [N]o") if may_ask else None
-    if answer is None or answer.lower() in ("y", "yes"):
-        return False
-    if answer.lower() in ("o", "offline"):
-        return True
-    raise Interrupted("the script was not run")
+    if commands := printable(", ".join(describe_outside_commands(subject, stubs))):
+        effect = "will find no network" if is_offline else "may reach outside the lab, each time"
+        typer.echo(f"These {effect}: {commands}", err=True)
 
 
 def add_to(app: typer.Typer) -> None:
@@ -380,7 +380,7 @@ def add_to(app: typer.Typer) -> None:
         epilog=examples(
             "hvlab rehearse example",
             "hvlab rehearse patch-node.ps1 -- -Node node2",
-            "hvlab rehearse patch.ps1 --personality 2022 --node-names HV01,HV02 --offline",
+            "hvlab rehearse patch.ps1 --personality 2022 --node-names HV01,HV02",
             "hvlab rehearse patch-node.ps1 --topology cluster.yaml --html report.html",
             "hvlab rehearse --command ansible-playbook --junit results.xml -- patch.yml",
         ),

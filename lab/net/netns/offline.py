@@ -3,15 +3,32 @@
 import ctypes
 import os
 
+import psutil
+
 from lab.net.netns.rootless import CLONE_NEWUSER, enable_loopback, map_ids
 from lab.process.namespaces import CLONE_NEWNET, run_in_thread
 
 
-def leave_network() -> bool:
-    """Return whether this machine allows it. It cannot be undone, and needs a single thread.
+def can_be_offline() -> bool:
+    """Return whether `leave_network` works on this machine."""
+    return _may_enter_namespace() or _reaches_nothing()
 
-    A child tries first, because AppArmor lets a process create a user namespace and then refuses
-    its id map. The fork also ends the threads that NumPy's OpenBLAS has started.
+
+def leave_network() -> bool:
+    """Return whether this process is now offline. It needs a single thread, and is final."""
+    return _enter_namespace() if _may_enter_namespace() else _reaches_nothing()
+
+
+def _reaches_nothing() -> bool:
+    """Return whether there is only an unused loopback, as in a container without a network."""
+    interfaces = {name for name, state in psutil.net_if_stats().items() if state.isup}
+    return interfaces <= {"lo"} and not psutil.net_connections("inet")
+
+
+def _may_enter_namespace() -> bool:
+    """Try it in a child, because AppArmor allows a user namespace and then refuses its id map.
+
+    The fork also ends the threads that NumPy's OpenBLAS has started.
     """
     if (child := os.fork()) == 0:
         has_left = False
@@ -20,7 +37,7 @@ def leave_network() -> bool:
         finally:
             os._exit(0 if has_left else 1)
     _, status = os.waitpid(child, 0)
-    return status == 0 and _enter_namespace()
+    return status == 0
 
 
 def _enter_namespace() -> bool:

@@ -64,7 +64,7 @@ class Hang:
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """A mail or a web request that `--offline` has kept from being sent."""
+    """A mail or a web request that an offline rehearsal has kept from being sent."""
 
     place: Place
     text: str

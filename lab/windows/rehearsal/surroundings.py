@@ -1,52 +1,59 @@
 """What a script finds around the cluster: the user's stubs, and a network or none."""
 
 import contextlib
-import enum
 import os
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
-from lab.net.netns.offline import leave_network
+from lab.common.errors import LabError
+from lab.net.netns.offline import can_be_offline, leave_network
 from lab.windows.rehearsal.stubs import Stub, Stubs
 from lab.windows.rehearsal.subject import Subject, outside_commands
 
 OFFLINE_VARIABLE = "HVLAB_OFFLINE"
+OFFLINE_NOTE = (
+    "Offline: PowerShell's mail and web requests are recorded instead of being sent, and the labs "
+    "have no network."
+)
 
 
-class Network(enum.Enum):
-    ONLINE = "online"
-    RECORDED = "recorded"
-    """PowerShell's mail and web requests are recorded, but other connections are real."""
+class CannotRunOffline(LabError):
+    """This machine cannot keep a script away from the network."""
 
-    ISOLATED = "isolated"
+    def __init__(self) -> None:
+        super().__init__(
+            "a rehearsal runs the script without a network, but this machine allows no user "
+            "namespace for that: allow them (see hvlab doctor), rehearse in a container with "
+            "compose/run.yaml, or pass --online to let every run reach the real network"
+        )
 
-    @property
-    def note(self) -> str:
-        recorded = "Offline: PowerShell's mail and web requests are recorded instead of being sent"
-        return {
-            Network.ONLINE: "",
-            Network.RECORDED: f"{recorded}. Other programs and connections still reach the "
-            "network, because this machine allows no user namespace (see hvlab doctor).",
-            Network.ISOLATED: f"{recorded}, and the labs have no network.",
-        }[self]
+
+def check_offline() -> None:
+    if not can_be_offline():
+        raise CannotRunOffline
 
 
 @contextlib.contextmanager
-def surroundings(stubs: Stubs, *, is_offline: bool) -> Iterator[Network]:
-    """Set up this process, from which every lab, WinRM endpoint and script inherits.
+def offline() -> Iterator[None]:
+    """Cut off this process, from which every lab, WinRM endpoint and script inherits.
 
     Enter it before any thread or fork server starts. The process does not get its network back.
     """
+    if not leave_network():
+        raise CannotRunOffline
+    with _environment({OFFLINE_VARIABLE: "1"}):
+        yield
+
+
+@contextlib.contextmanager
+def installed(stubs: Stubs) -> Iterator[None]:
+    """Have every PowerShell that descends from this process load the stubs."""
     with contextlib.ExitStack() as stack:
         if stubs.files:
             folder = stack.enter_context(tempfile.TemporaryDirectory(prefix="hvlab-stubs-"))
             stack.enter_context(_environment(stubs.install(Path(folder))))
-        network = Network.ONLINE
-        if is_offline:
-            stack.enter_context(_environment({OFFLINE_VARIABLE: "1"}))
-            network = Network.ISOLATED if leave_network() else Network.RECORDED
-        yield network
+        yield
 
 
 @contextlib.contextmanager

@@ -24,9 +24,8 @@ LEDGER = "--memory 2MiB --workload ledger:rate=100/s"
 def lab():
     with Lab(topology=TOPOLOGY) as lab:
         yield lab
-        run(
-            lab, "down --yes"
-        )  # a lab that a test has stopped and resumed no longer belongs to `Lab`
+        # A lab that a test has stopped and resumed no longer belongs to `Lab`.
+        run(lab, "down --yes")
 
 
 def run(lab, line, *, fails=False):

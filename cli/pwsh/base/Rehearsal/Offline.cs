@@ -5,7 +5,7 @@ using System.Threading.Tasks;
 
 namespace Hvlab.Rehearsal;
 
-/// <summary>`hvlab rehearse --offline`: mail and web requests go to the journal instead of being sent.</summary>
+/// <summary>An offline rehearsal: mail and web requests go to the journal instead of being sent.</summary>
 public static class Offline
 {
     const int RecordsMax = 1000;

@@ -13,7 +13,6 @@ import psutil
 import pytest
 
 from lab.common.polling import until
-from lab.deploy.doctor import user_namespace_problem
 from tests.live.cli import ROOT, Cli
 from tests.support.pwsh import needs_pwsh
 
@@ -147,7 +146,7 @@ def test_neither_a_silenced_gap_nor_a_part_of_the_cases_passes(cli):
 def test_script_with_stubs_mail_a_job_and_an_accepted_gap_passes_offline(cli, tmp_path):
     (tmp_path / "stubs.ps1").write_text(STUBS)
     (tmp_path / "mail.ps1").write_text(MAIL)
-    options = [f"--stubs={tmp_path}/stubs.ps1", "--offline", "--accept=gap@Get-Unheard=harmless"]
+    options = [f"--stubs={tmp_path}/stubs.ps1", "--accept=gap@Get-Unheard=harmless"]
     options += ["--accept=hang@other.ps1:1=in another case", "--case=clean"]
 
     with socket.create_server(("127.0.0.1", 0)) as server:
@@ -169,10 +168,9 @@ def test_script_with_stubs_mail_a_job_and_an_accepted_gap_passes_offline(cli, tm
     assert "probe" not in notes
     assert "module Updates" in notes
     assert "other.ps1" not in notes
-    if user_namespace_problem() is None:
-        assert "no network" in notes
-        assert "net:[" in output
-        assert str(Path("/proc/self/ns/net").readlink()) not in output
+    assert "no network" in notes
+    assert "net:[" in output
+    assert str(Path("/proc/self/ns/net").readlink()) not in output
 
 
 def test_stub_file_that_fails_stops_the_rehearsal_with_its_line(cli, tmp_path):

@@ -39,7 +39,7 @@ def report(tmp_path_factory):
     cli = Cli(folder, TOPOLOGY)
     script = folder / "it's nightly.ps1"
     script.write_text(SCRIPT)
-    options = [f"--topology={cli.topology}", "--json", "--case=clean"]
+    options = [f"--topology={cli.topology}", "--json", "--case=clean", "--no-strict"]
     options += ["--function=Save-Guests", "--answer=yes", "--", "-Label", "it's $late"]
     argv = cli.argv("rehearse", str(script), *options)
     result = subprocess.run(

@@ -1,4 +1,4 @@
-"""`hvlab rehearse` at a terminal: its question about commands that reach outside, and Ctrl-C."""
+"""`hvlab rehearse` at a terminal: it asks nothing, runs offline, and reports after Ctrl-C."""
 
 import contextlib
 import os
@@ -15,7 +15,6 @@ from tests.support.pwsh import needs_pwsh
 pytestmark = needs_pwsh
 
 WITHIN_S = 600
-QUESTION = "[o]ffline"
 CTRL_C = "\x03"
 
 
@@ -64,22 +63,13 @@ def terminal(tmp_path):
             server.accept()
 
 
-def test_script_is_not_run_without_consent(terminal):
-    terminal.type_after(QUESTION, "\n")
-
-    terminal.wait_for("was not run")
-
-    assert terminal.process.wait(WITHIN_S) == 1
-    assert "Invoke-RestMethod (line 1)" in terminal.shown
-
-
-def test_answer_runs_offline_and_ctrl_c_reports_what_is_known(terminal):
-    terminal.type_after(QUESTION, "o\n")
+def test_script_runs_offline_and_ctrl_c_reports_what_is_known(terminal):
     terminal.type_after("The clean run made", CTRL_C)
 
     terminal.wait_for("inconclusive: 0 findings")
 
     assert terminal.process.wait(WITHIN_S) == 4
+    assert "Invoke-RestMethod (line 1)" in terminal.shown
     assert "paused node3" in terminal.shown
     assert "a.ps1:1: GET http://127.0.0.1" in terminal.shown
     assert "Traceback" not in terminal.shown
