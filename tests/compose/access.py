@@ -35,7 +35,8 @@ def check_other_user(project: Project) -> None:
         expect(f"the answer to another user at {address}", reply[:12], b"HTTP/1.1 401")
 
     ports = {member.name: CLIENT_PORT for member in members(project.topology)}
-    ports[SAN] = DEFAULT_PORTS.iscsi
+    if project.topology.san is not None:
+        ports[SAN] = DEFAULT_PORTS.iscsi
     for service, port in ports.items():
         for name, address in _addresses(service).items():
             is_reached = _connects(_bridge(name), address, port)
