@@ -16,6 +16,9 @@ PROJECT_VARIABLE = "HVLAB_COMPOSE_PROJECT"
 FOLDER_VARIABLE = "HVLAB_LAB_FOLDER"
 """Set in the console's container, which alone has the volumes of all hosts."""
 
+PUBLISHED_VARIABLE = "HVLAB_PUBLISHED_PORTS"
+"""Set in the container of a VM's name: the ports that it serves to the host, with commas."""
+
 HTTP_PORT = 80
 """The port of a VM that is published on the host."""
 

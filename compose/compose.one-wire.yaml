@@ -183,6 +183,7 @@ services:
       HVLAB_API: http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.2:8480
       HVLAB_COMPOSE_PROJECT: ${COMPOSE_PROJECT_NAME:-hvlab}
       HVLAB_TOKEN_FILE: /var/lib/hvlab/secret/api-token-read-only
+      HVLAB_PUBLISHED_PORTS: '80'
       HVLAB_WEB01_HTTP_PORT: ${HVLAB_WEB01_HTTP_PORT:-}
     pid: service:lab_folder
     healthcheck:

@@ -12,7 +12,7 @@ from typing import Any
 
 import yaml
 
-from cli.docker_commands import FOLDER_VARIABLE, HTTP_PORT, PROJECT_VARIABLE
+from cli.docker_commands import FOLDER_VARIABLE, HTTP_PORT, PROJECT_VARIABLE, PUBLISHED_VARIABLE
 from cli.io.compose_addresses import port_variable
 from lab.common.errors import LabError
 from lab.containers import guests, readiness, shared_folder
@@ -289,6 +289,7 @@ def _add_vm_proxies(
             "environment": {
                 **environment,
                 TOKEN_FILE_VARIABLE: str(READ_ONLY_TOKEN_FILE),
+                PUBLISHED_VARIABLE: str(HTTP_PORT),
                 port_variable(name): port,
             },
             "pid": SHARED_PIDS,
@@ -298,7 +299,10 @@ def _add_vm_proxies(
 
 
 def _publish(proxy: Document, ports: Iterable[int]) -> None:
-    proxy["ports"] += [f"127.0.0.1::{port}" for port in ports if port != HTTP_PORT]
+    for port in ports:
+        if port != HTTP_PORT:
+            proxy["ports"].append(f"127.0.0.1::{port}")
+            proxy["environment"][PUBLISHED_VARIABLE] += f",{port}"
 
 
 def _publish_exposed_ports(spec: Document, topology: Topology) -> None:

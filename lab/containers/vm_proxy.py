@@ -2,21 +2,29 @@
 
 It gives the VM an address and a name in Docker's DNS without any capability. It forwards each TCP
 connection to the console's container, where the connection outlasts a live migration.
+
+Every user of the host has a route to this container. So a port that is not published, such as a
+Linux guest's Redis, serves only the client networks.
 """
 
 import asyncio
 import contextlib
+import csv
 import math
 import os
 import resource
 import signal
 import socket
+import sys
 from collections.abc import Iterable
 from functools import partial
 from http import HTTPStatus
+from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
+from urllib.parse import urlsplit
 
 from agent.network.tcp_state import PORTS as SERVICE_GUEST_PORTS
+from cli.docker_commands import PUBLISHED_VARIABLE
 from cli.errors import CliError, RequestRefused
 from cli.io.client import Client
 from cli.io.compose_addresses import announced, port_variable
@@ -79,16 +87,50 @@ class VmProxy:
         return sock
 
 
+def client_subnets(route_table: str, api: str) -> list[IPv4Network]:
+    """Return the subnets in the text of /proc/net/route, except those that lead to the API."""
+
+    def address(text: str) -> IPv4Address:
+        return IPv4Address(int(text, 16).to_bytes(4, sys.byteorder))
+
+    rows = csv.DictReader(route_table.replace(" ", "").splitlines(), delimiter="\t")
+    subnets = [IPv4Network(f"{address(row['Destination'])}/{address(row['Mask'])}") for row in rows]
+    api_address = IPv4Address(urlsplit(api).hostname)
+    return [subnet for subnet in subnets if api_address not in subnet]
+
+
+def _is_on_client_network(peer: IPv4Address, api: str) -> bool:
+    """Read the routes each time, because Docker can connect a network to a running container."""
+    route_table = Path("/proc/net/route").read_text(encoding="ascii")
+    return any(peer in subnet for subnet in client_subnets(route_table, api))
+
+
 async def _serve(vm: str) -> None:
-    proxy = VmProxy(vm, Client(os.environ["HVLAB_API"], timeout_s=0), FOLDER)
+    api = Client(os.environ["HVLAB_API"], timeout_s=0)
+    proxy = VmProxy(vm, api, FOLDER)
+    published = os.environ.get(PUBLISHED_VARIABLE, "").replace(",", " ").split()
+
+    async def serve(port: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        peer = IPv4Address(writer.get_extra_info("peername")[0])
+        if str(port) in published or _is_on_client_network(peer, api.url):
+            await forward(partial(proxy.connect, port), reader, writer)
+            return
+        writer.transport.abort()
+        short_log.log(
+            f"refused {peer} at port {port} of {vm}, which serves only the client network. To open "
+            f"it to every user of the host, add it to this service's {PUBLISHED_VARIABLE}.",
+            level="warning",
+        )
+
     async with contextlib.AsyncExitStack() as stack:
         served: set[int] = set()
 
         async def listen(ports: Iterable[int]) -> None:
             for port in set(ports) - served:
-                serve = partial(forward, partial(proxy.connect, port))
                 # Docker chooses this container's addresses, and publishes it on loopback only.
-                server = await asyncio.start_server(serve, "0.0.0.0", port, backlog=BACKLOG)
+                server = await asyncio.start_server(
+                    partial(serve, port), "0.0.0.0", port, backlog=BACKLOG
+                )
                 await stack.enter_async_context(server)
                 served.add(port)
 

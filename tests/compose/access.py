@@ -6,6 +6,7 @@ import socket
 from pathlib import Path
 from urllib.parse import urlsplit
 
+from cli.docker_commands import HTTP_PORT
 from lab.containers.complete_file import CONSOLE_PORT
 from lab.containers.compose_file import CONSOLE
 from lab.containers.docker import container, network, project_objects, run_command
@@ -14,6 +15,7 @@ from lab.containers.stores import CLIENT_PORT, members
 from lab.net.fabric.layout import DEFAULT_PORTS
 from lab.net.netns.naming import OPERATORS
 from lab.topology.san import SAN
+from tests.compose.clients import ECHO_PORT, WEB
 from tests.compose.project import Project, expect
 from tests.support.other_user import ask, other_users_socket
 
@@ -46,6 +48,11 @@ def check_other_user(project: Project) -> None:
     console = _addresses(CONSOLE)[network(OPERATORS)]
     is_reached = _connects(_bridge(network(OPERATORS)), console, CONSOLE_PORT)
     expect("whether the probe reaches the console", is_reached, True)
+
+    proxy = _addresses(WEB)[network(OPERATORS)]
+    for port, expected in ((HTTP_PORT, b"HTTP/"), (ECHO_PORT, b"")):
+        reply = ask(_socket(), (proxy, port), b"GET / HTTP/1.0\r\n\r\n")
+        expect(f"the answer to another user at port {port} of {WEB}", reply[:5], expected)
 
     routes = Path("/proc/net/route").read_text(encoding="ascii").split()
     routed = [

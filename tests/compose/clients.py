@@ -18,6 +18,9 @@ from tests.compose.project import TIMEOUT_S, Project, expect
 
 WEB = "web01"
 LINUX = "linux01"
+ECHO_PORT = 7
+"""A port of the VM that is not published."""
+
 MIGRATIONS = 10
 LOAD_FILE = "compose.load.yaml"
 LOAD_ERROR = re.compile(r"\[\d+\]\s+Get |\[(?!200)\d+\]\s+\d+ responses")
@@ -26,6 +29,12 @@ FETCH = """
 import sys, urllib.request
 opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 print(opener.open(f"http://{sys.argv[1]}/", timeout=60).status)
+"""
+ECHO = f"""
+import socket, sys
+link = socket.create_connection((sys.argv[1], {ECHO_PORT}), timeout=60)
+link.sendall(b"x")
+print(link.recv(1).decode())
 """
 
 
@@ -40,6 +49,7 @@ async def check_host(project: Project) -> None:
         project.hvlab("migrate", WEB)
         expect("the answer on the same connection", _get(connection), 200)
     _expect_answer_by_name(project, WEB)
+    expect("the echo of a port that is not published", _run_client(project, ECHO, WEB), "x")
     project.note(f"a container reaches {WEB}, and the host's connection survives its migration")
 
 
@@ -51,10 +61,14 @@ def _get(connection: http.client.HTTPConnection) -> int:
 
 
 def _expect_answer_by_name(project: Project, vm: str) -> None:
+    expect(f"the answer of {vm} to a container", _run_client(project, FETCH, vm), "200")
+
+
+def _run_client(project: Project, program: str, vm: str) -> str:
     image = run_command(["docker", "inspect", "--format", "{{.Image}}", container(CONSOLE)])
     options = ("--rm", "--user=1000", "--entrypoint=python", "--network")
-    argv = ["docker", "run", *options, network(project.client_network), image, "-c", FETCH, vm]
-    expect(f"the answer of {vm} to a container", run_command(argv), "200")
+    argv = ["docker", "run", *options, network(project.client_network), image, "-c", program, vm]
+    return run_command(argv)
 
 
 async def check_load(project: Project) -> None:

@@ -218,5 +218,7 @@ def test_container_image_is_mounted_and_its_ports_are_published(tmp_path):
 
     assert "127.0.0.1::5432" in spec["services"]["db"]["ports"]
     assert spec["services"]["app"]["ports"] == ["127.0.0.1::80", "127.0.0.1::81"]
+    assert spec["services"]["db"]["environment"]["HVLAB_PUBLISHED_PORTS"] == "80,5432"
+    assert spec["services"]["app"]["environment"]["HVLAB_PUBLISHED_PORTS"] == "80,81"
     mount = {"type": "bind", "source": image, "target": image, "read_only": True}
     assert spec["services"]["console"]["volumes"].count(mount) == 1
