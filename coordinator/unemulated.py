@@ -4,7 +4,7 @@ from collections.abc import Mapping
 
 from coordinator.requests import Declined
 from protocol.error_codes import ErrorCode
-from protocol.vm_settings.setting import VmSetting, unemulated_change
+from protocol.vm_settings.setting import VmSetting, unemulated_changes
 
 
 def refusal(message: str) -> Declined:
@@ -18,5 +18,5 @@ def check(
     names = [name for name, setting in table.items() if setting.unemulated]
     values = {name: getattr(new, name) for name in names}
     before = None if old is None else {name: getattr(old, name) for name in names}
-    change = unemulated_change(table, values, before, is_linux=is_linux)
-    return None if change is None else refusal(change[1])
+    message = next(unemulated_changes(table, values, before, is_linux=is_linux), None)
+    return None if message is None else refusal(message)

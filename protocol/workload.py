@@ -197,7 +197,7 @@ def uses_disk(workload: Workload) -> bool:
 
 
 def find_unused_option(workload: Workload, disks_bytes: Sequence[int] = ()) -> str | None:
-    """Return a message if an option is accepted, but does not have the effect that it names."""
+    """Return a message if an option would not have the effect that it names."""
     if workload.name in PASSIVE_WORKLOADS and (workload.rate_bytes_per_s or workload.set_bytes):
         writer = format_workload(replace(workload, name="uniform"))
         remedy = writer if workload.name == "idle" else f"service+{writer}"

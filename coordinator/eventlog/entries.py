@@ -469,10 +469,6 @@ def group_deleted(vm: VmName, node: NodeName) -> LogEntry:
     return LogEntry(EventId.GROUP_DELETED, "info", text, node, vm, related=_removed(vm, node))
 
 
-def workload_option_unused(vm: VmName, problem: str) -> LogEntry:
-    return LogEntry(EventId.SETTING_IGNORED, "warning", f"In VM {vm}, {problem}.", None, vm)
-
-
 def vm_created(vm: VmName, node: NodeName) -> LogEntry:
     text = f"VM {vm} was created on node {node}, without a role."
     return LogEntry(EventId.VM_CREATED, "info", text, node, vm)

@@ -3,7 +3,7 @@
 from dataclasses import dataclass, replace
 from typing import Protocol, TypeVar
 
-from coordinator import preconditions
+from coordinator import preconditions, unemulated
 from coordinator.drives import firmware
 from coordinator.eventlog import entries
 from coordinator.eventlog import placement as rule_entries
@@ -141,6 +141,14 @@ def _attachments(state: CoreState, body: CreateVm) -> dict[str, VmDisk] | Declin
     return disks
 
 
+def _check_emulated(vm: VmRow) -> Declined | None:
+    """An import is spared this check, because an export of an earlier release has any values."""
+    sizes = [disk.size_bytes for disk in vm.spec.disks]
+    if unused := find_unused_option(vm.spec.workload, sizes):
+        return unemulated.refusal(f"The {unused}.")
+    return vm_checks.check_emulated(vm.spec, vm.settings) or adapters.check_emulated(vm.spec)
+
+
 def _new_row(state: CoreState, body: CreateVm, spec: VmSpec, node: NodeName) -> VmRow:
     # Nodes and volumes reject epochs they have seen, including those of an earlier VM.
     epoch = max(namesakes.highest_epoch(state, name) for name in {body.vm, spec.folder_of(body.vm)})
@@ -181,14 +189,11 @@ class CreateVmPlan(VmStatePlan[CreateVm]):
         writes = self.prepare_rows(core_state)
         if isinstance(writes, Declined):
             return writes
-        # An import is spared this: an export of an earlier release may have any value.
-        spec = self.body.spec
-        refusal = vm_checks.check_emulated(spec, self.body.settings)
-        if refusal := refusal or adapters.check_emulated(spec):
-            return refusal
-        if spec.guest is None:
-            return writes
         row = VmRow.read(dict(writes.puts)[vm_key(self.body.vm)])
+        if refusal := _check_emulated(row):
+            return refusal
+        if row.spec.guest is None:
+            return writes
         return jobs.with_fill(core_state, row, writes)
 
     def answer(self, state: CoreState) -> dict[str, object] | None:
@@ -248,14 +253,8 @@ class CreateVmPlan(VmStatePlan[CreateVm]):
         if refusal := _check_tombstones(core_state, body.vm):
             return refusal
         if body.disk:
-            writes = self._on_disk(core_state, body)
-        else:
-            writes = self._on_volumes(core_state, body, attached)
-        unused = find_unused_option(whole.workload, [disk.size_bytes for disk in whole.disks])
-        if unused is None or isinstance(writes, Declined):
-            return writes
-        warning = entries.workload_option_unused(body.vm, unused)
-        return replace(writes, log_entries=(*writes.log_entries, warning))
+            return self._on_disk(core_state, body)
+        return self._on_volumes(core_state, body, attached)
 
     def _on_volumes(
         self, state: CoreState, body: CreateVm, attached: dict[str, VmDisk]

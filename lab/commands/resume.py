@@ -61,6 +61,7 @@ from lab.topology.changes import Change, Kind, compare, settings_of
 from lab.topology.checks import check_machine
 from lab.topology.san import witness_lun
 from lab.topology.topology import VM_FILE_KEYS, Topology, dump_topology, parse_topology
+from lab.topology.unemulated import require_emulated
 from protocol.vm_settings.drives import is_windows_path
 
 STORAGE_WAIT_S = 10.0
@@ -297,7 +298,8 @@ async def _compare_stopped(
 
 
 def _check_additions(stored: Topology, topology: Topology, fabric: str) -> None:
-    """Raise LabError for the mistakes that depend on this machine."""
+    """Raise LabError for the mistakes that depend on this machine or on the fabric."""
+    require_emulated(topology, fabric, stored)
     if refusal := check_machine(topology, machine_memory_bytes()):
         raise LabError(refusal)
     overload = find_overload(topology, fabric)

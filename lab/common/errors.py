@@ -21,6 +21,10 @@ class TopologyError(LabError):
     exit_code = 2
 
 
+class NotEmulated(TopologyError):
+    """A topology has a value that hvlab cannot apply. The message names the key and the remedy."""
+
+
 class UnknownFabric(LabError):
     """No fabric has this name. The message lists the valid ones."""
 

@@ -19,6 +19,7 @@ from lab.process.interrupts import uninterrupted
 from lab.process.procfs import machine_memory_bytes
 from lab.topology.checks import check_machine
 from lab.topology.topology import Topology
+from lab.topology.unemulated import require_emulated
 
 
 async def bring_up(
@@ -50,7 +51,7 @@ async def bring_up(
         raise LabError(overload.message)
 
     if fresh:
-        await _discard(topology, home)
+        await _discard(topology, home, networks.name)
     marker, held = home.folder(topology.name) / PROVISIONING, contextlib.ExitStack()
 
     def allowed() -> None:
@@ -80,8 +81,9 @@ async def bring_up(
     return record
 
 
-async def _discard(topology: Topology, home: Home) -> None:
+async def _discard(topology: Topology, home: Home, fabric: str) -> None:
     """Remove the lab that has the topology's name, unless the new one cannot start anyway."""
+    require_emulated(topology, fabric)
     if refusal := check_machine(topology, machine_memory_bytes()):
         raise LabError(refusal)
     with home.reserved(topology.name) as folder:

@@ -30,7 +30,6 @@ from protocol.errors import Refused
 from protocol.names import VmName
 from protocol.naming import file_key
 from protocol.units import exact_size
-from protocol.workload import find_unused_option
 
 ONLINE_TIMEOUT_S = 120.0
 POLL_INTERVAL_S = 0.02
@@ -89,10 +88,6 @@ async def create_vms(
         if name in vms
     }
     others = {name: vm for name, vm in vms.items() if name not in crowded}
-
-    for name, vm in vms.items():
-        if unused := find_unused_option(vm.parsed_workload, [vm.disk] if vm.disk else []):
-            note(f"warning: in VM {name}, {unused}")
 
     # Each of these starts once the earlier ones have given enough of their memory back.
     for name in start_order(crowded):

@@ -75,9 +75,11 @@ async def start_lab(
     # Deferred: the topology's models are slow to import, and the other functions do without them.
     from lab.deploy.launch import Launch, Programs
     from lab.topology.checks import check_machine
+    from lab.topology.unemulated import require_emulated
 
     programs = programs or Programs()
     topology = topology.with_accelerator_of(os.environ)
+    require_emulated(topology, fabric.name)
     if refusal := check_machine(topology, machine_memory_bytes()):
         raise LabError(refusal)
     with home.starting(topology.name) as folder:

@@ -1,7 +1,7 @@
 """The description of one VM setting."""
 
 import enum
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
 from protocol.names import PAGE_BYTES
@@ -116,14 +116,14 @@ class VmSetting(NamedTuple):
         )
 
 
-def unemulated_change(
+def unemulated_changes(
     table: Mapping[str, VmSetting],
     new: Mapping[str, Value],
     old: Mapping[str, Value] | None = None,
     *,
     is_linux: bool = False,
-) -> tuple[str, str] | None:
-    """Return the name of a setting whose new value hvlab cannot apply, and the refusal.
+) -> Iterator[str]:
+    """Yield a refusal for each new value that hvlab cannot apply.
 
     A value that does not change is accepted, so that what an earlier release stored stays usable.
     """
@@ -136,5 +136,4 @@ def unemulated_change(
         if value in (setting.default, (old or {}).get(name)):
             continue
         if message := setting.unemulated.refusal(name, value):
-            return name, message
-    return None
+            yield message

@@ -423,8 +423,8 @@ class StoredSettings:
         maximum=4096,
         unemulated=Unemulated(
             "it boots only from its kernel or its first disk",
-            "leave it empty, or put IDE first",
-            is_harmless=lambda order: str(order).lstrip().upper().startswith("IDE"),
+            "leave it empty, or put IDE or SCSI:0:0 first",
+            is_harmless=lambda order: str(order).lstrip().upper().startswith(("IDE", "SCSI:0:0")),
             only_linux=True,
         ),
     )

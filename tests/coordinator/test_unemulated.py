@@ -10,6 +10,7 @@ from coordinator.vms.adapters import AddAdapter, SetAdapter, check_emulated
 from coordinator.vms.create_request import CreateVm
 from coordinator.vms.reconfigure import SetVm
 from coordinator.vms.transfers import ImportVm
+from protocol.names import Workload
 from protocol.vm_settings.adapters import Adapter
 from protocol.vm_settings.table import SETTINGS, StoredSettings
 from protocol.windows.personalities import Personality
@@ -36,6 +37,7 @@ def new_vm(adapter=None, **settings):
     ("request_", "named"),
     [
         (new_vm(processor_weight=200), "processor_weight 200"),
+        (replace(new_vm(), spec=replace(spec(), workload=Workload("idle", 4096))), "write rate"),
         (new_vm(Adapter(dhcp_guard=True)), "dhcp_guard true"),
         (SetVm("vm", {"notes": "n", "automatic_checkpoints": True}), "automatic_checkpoints"),
         (SetVm("vm", {"processor_limit": 0}), "processor_limit 0"),

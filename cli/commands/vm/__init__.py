@@ -27,7 +27,7 @@ from protocol.guest_ports import parse_ports
 from protocol.names import PAGE_BYTES, Fill
 from protocol.units import SECTOR_BYTES, format_size, parse_size
 from protocol.vm_settings.table import GENERATED_SETTINGS
-from protocol.workload import WORKLOADS, find_unused_option, parse_workload, resolve_trace
+from protocol.workload import WORKLOADS, resolve_trace
 
 Name = Annotated[str, typer.Argument(metavar="NAME", help="Name of the VM.")]
 Compatible = Annotated[
@@ -343,8 +343,6 @@ def create(
         raise UsageError(str(error)) from None
 
     async def command(session: Session) -> int:
-        if unused := find_unused_option(parse_workload(workload), body.get("disks", ())):
-            session.stderr.print(f"Warning: {unused}.", soft_wrap=True)
         if files:
             body["files"] = session.pack_files(body["files"])
         if container_image is not None:

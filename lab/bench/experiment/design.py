@@ -664,7 +664,7 @@ def _check_guest(
             raise ValueError(f"the set exceeds the VM's {exact_size(size)}: use a smaller set")
         if problem := check_combined_memory(workload, case.used_bytes):
             raise ValueError(problem)
-        if problem := find_unused_option(workload):
+        if problem := find_unused_option(workload, case.settings.disk_sizes):
             raise ValueError(problem)
         if uses_disk(workload) and not case.settings.disk:
             name = workload.parts[-1].name

@@ -24,7 +24,7 @@ from lab.common.errors import LabError
 from protocol.api.attempts import Attempt
 from protocol.names import Step
 from protocol.units import exact_size, format_rate, plural
-from protocol.workload import find_unused_option, parse_workload
+from protocol.workload import parse_workload
 
 Unused = tuple[str, str]
 """A setting, and why it did not take effect."""
@@ -195,8 +195,6 @@ def _unused_sizes(case: Case, run: Run) -> Iterator[Unused]:
 def _unused_conditions(case: Case, run: Run, records: Sequence[Attempt]) -> Iterator[Unused]:
     settings = case.settings
     action = settings.action
-    if unused := find_unused_option(parse_workload(case.workload), settings.disk_sizes):
-        yield "workload", unused
     if case.conditions.competing_network and not case.conditions.competing_traffic:
         yield "competing_network", "there was no competing_traffic"
     if run.get("competing_share") == 0:

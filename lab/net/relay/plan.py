@@ -75,10 +75,6 @@ def loopback_warnings(topology: "Topology") -> tuple[str, ...]:
             if topology.networks[network].classes:
                 warning += ", and priorities, weights and minimums have no effect"
             warnings.append(warning)
-        if any(interface.mtu for interface in nics):
-            warnings.append(
-                f"{network}: the loopback fabric ignores the MTU; use --fabric netns to apply it"
-            )
     for name, site in topology.sites.items():
         if site.wan.rate and site.wan.rate > RATE_BYTES_PER_S_MAX:
             warnings.append(_too_fast(f"the WAN of {name}", site.wan.rate))

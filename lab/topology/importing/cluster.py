@@ -228,7 +228,8 @@ def _properties(
         differs_if_strict = level.defaults(strict=True).get(name, usual[0]) != usual[0]
         if value in usual and not differs_if_strict:
             continue
-        if problem := check_property(name, value, level.value):
+        problem = check_property(name, value, level.value)
+        if problem := problem or entry.refusal(value, level, cluster.properties):
             report.add(name, f"skipped: {problem}")
         else:
             properties[name] = value

@@ -252,7 +252,11 @@ function Get-VMRecord($VM) {
         Location = Get-FileLocation $VM.ConfigurationLocation $VM
         Settings = Select-Member $VM $VMSettings
     }
-    $record.Settings.CompatibilityForMigrationEnabled = [bool] (Get-VMProcessor -VM $VM).CompatibilityForMigrationEnabled
+    $processor = Get-VMProcessor -VM $VM
+    $record.Settings.CompatibilityForMigrationEnabled = [bool] $processor.CompatibilityForMigrationEnabled
+    $record.Settings.ProcessorMaximum = $processor.Maximum
+    $record.Settings.ProcessorRelativeWeight = $processor.RelativeWeight
+    $record.Settings.ProcessorReserve = $processor.Reserve
     if ($VM.DynamicMemoryEnabled) {
         $memory = Get-VMMemory -VM $VM
         $record.Settings.MemoryMinimum = $memory.Minimum
@@ -287,6 +291,13 @@ function Get-VMRecord($VM) {
         if ($VM.FibreChannelHostBusAdapters) { 'Fibre Channel adapters' }
         if ($VM.HardDrives | Where-Object { $null -ne $_.DiskNumber }) { 'pass-through disks' }
         if ($VM.NetworkAdapters | Where-Object { "$($_.VlanSetting.OperationMode)" -in 'Trunk', 'Private' }) { 'trunks or private VLANs' }
+        if ($VM.HardDrives | Where-Object { $_.MaximumIOPS -or $_.MinimumIOPS }) { 'IOPS limits' }
+        $filtered = $VM.NetworkAdapters | Where-Object {
+            $bandwidth = $_.BandwidthSetting
+            $isShaped = $bandwidth.MaximumBandwidth -or $bandwidth.MinimumBandwidthAbsolute -or $bandwidth.MinimumBandwidthWeight
+            $isShaped -or "$($_.DhcpGuard)" -eq 'On' -or "$($_.RouterGuard)" -eq 'On' -or $_.AclList -or $_.ExtendedAclList
+        }
+        if ($filtered) { 'bandwidth limits, guards or ACLs' }
     )
     if ($vmResources.ContainsKey("Virtual Machine $($VM.Id)")) {
         $group = $groups[(Get-Name $vmResources["Virtual Machine $($VM.Id)"][0].OwnerGroup)]

@@ -78,8 +78,10 @@ class Report:
                 self.add(subject, f"the unknown setting {name} is skipped")
             elif value is None or value == setting.default:
                 continue
-            elif _is_valid(setting, value):
-                carried[setting.name] = value
-            else:
+            elif not _is_valid(setting, value):
                 self.add(subject, f"{name} {value!r:.40} is skipped: expected {setting.expected}")
+            elif setting.unemulated and setting.unemulated.refusal(name, value):
+                self.add(subject, f"{name} {value!r:.40} is skipped: {setting.unemulated.reason}")
+            else:
+                carried[setting.name] = value
         return carried

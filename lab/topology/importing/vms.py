@@ -44,12 +44,21 @@ SETTINGS = {
     "MemoryMinimum": TABLE["memory_minimum"],
     "MemoryPriority": TABLE["memory_priority"],
     "ProcessorCount": TABLE["processor_count"],
+    "ProcessorMaximum": TABLE["processor_limit"],
+    "ProcessorRelativeWeight": TABLE["processor_weight"],
+    "ProcessorReserve": TABLE["processor_reserve"],
     "Version": TABLE["version"],
 }
 CLUSTERED = (("start_action", "Nothing"), ("stop_action", "Save"))
 """What every clustered VM has."""
 
-HARMLESS_EXTRAS = ("checkpoints", "replication", "trunks or private VLANs")
+HARMLESS_EXTRAS = (
+    "checkpoints",
+    "replication",
+    "trunks or private VLANs",
+    "IOPS limits",
+    "bandwidth limits, guards or ACLs",
+)
 """The others, such as pass-through disks, may tie a VM to some nodes."""
 
 IN_USE_BYTES = 2 * MIB

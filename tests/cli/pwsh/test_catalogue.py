@@ -4,6 +4,9 @@ import re
 
 import pytest
 
+from protocol.vm_settings.adapter_list import ADAPTER_SETTINGS
+from protocol.vm_settings.switches import SWITCH_SETTINGS
+from protocol.vm_settings.table import SETTINGS
 from tests.live.recordings import RECORDINGS
 from tests.support.catalogue import MODULES, NO_LAB, ROOT, derived_files, of_kind, read_rows
 from tests.support.pwsh import PowerShell, needs_pwsh
@@ -136,6 +139,8 @@ def test_malformed_row_is_reported_with_its_line(ps, line, cause):
         ("Set-VMVideo vm1 -ResolutionType Single", "Set-VMVideo"),
         ("Add-ClusterResource r -ResourceType 'IP Address' -Group g", "Add-ClusterResource"),
         ("Suspend-VMReplication vm1 -Any 1", "Suspend-VMReplication"),
+        ("Move-ClusterGroup vm1 -IgnoreAffinityRule", "-IgnoreAffinityRule"),
+        ("Move-VMStorage vm1 -VirtualMachinePath a -SnapshotFilePath b", "-SnapshotFilePath"),
         ("Get-VHD -DiskNumber 0", "Get-VHD -DiskNumber"),
         ("Set-VHD a.vhdx -ResetDiskIdentifier:$false", "Set-VHD -ResetDiskIdentifier"),
         ("Add-VMNetworkAdapter vm1 -ResourcePoolName gold", "-ResourcePoolName"),
@@ -146,6 +151,19 @@ def test_what_is_refused_binds_and_fails_by_name(ps, call, named):
 
     assert error["code"] == "not-supported"
     assert named in error["message"]
+
+
+def test_script_check_knows_the_settings_whose_values_are_refused(ps):
+    table = SETTINGS | ADAPTER_SETTINGS | SWITCH_SETTINGS
+    for row in descendants(read_rows(ps, "Hyper-V")):
+        setting = table.get(row["Options"].get("setting"))
+        is_own_folder_accepted = row["Name"] == "SnapshotFileLocation"
+        is_in_a_rule = row["Name"] == "IsolationID"
+        if row["Kind"] != "parameter" or row["State"] != "stored" or setting is None:
+            continue
+        is_refused = setting.unemulated is not None and not setting.unemulated.only_linux
+        if not (is_own_folder_accepted or is_in_a_rule):
+            assert ("harmless" in row["Options"]) == is_refused, row["Name"]
 
 
 def test_refused_cmdlet_has_the_parameters_of_windows(ps):

@@ -12,6 +12,7 @@ from lab.topology.importing.collected import ENUMS, FILE_BYTES_MAX, load_collect
 from lab.topology.importing.processors import processor_model
 from lab.topology.importing.storage import lun_bytes
 from lab.topology.topology import load_topology
+from lab.topology.unemulated import require_emulated
 from protocol.units import MIB
 from tests.live.cli import Cli
 
@@ -99,6 +100,18 @@ def test_vms_keep_their_sizes_and_placement_rules(convert, data):
 )
 def test_each_difference_is_listed(convert, data, subject, word):
     assert any(line.startswith(subject) and word in line for line in convert(data)[1])
+
+
+def test_values_that_are_not_emulated_are_listed_and_the_limit_is_carried_over(convert, data):
+    data["Properties"]["CrossSubnetThreshold"] = 77
+    data["VMs"][0]["Settings"] = {"ProcessorMaximum": 40, "ProcessorReserve": 10}
+
+    topology, lines = convert(data)
+
+    require_emulated(topology, "loopback")
+    assert 40 in [vm.processor_limit for vm in topology.vms.values()]
+    assert any("CrossSubnetThreshold 77" in line for line in lines)
+    assert any("ProcessorReserve 10" in line for line in lines)
 
 
 def _rewritten(value, change, key=""):

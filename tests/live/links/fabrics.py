@@ -64,9 +64,6 @@ class Wire:
     ports: dict[str, int]
     """A port of each traffic class."""
 
-    warnings: tuple[str, ...]
-    """What `hvlab up` says."""
-
     read_counters: Callable[[], dict]
     namespaces: dict[str, str]
     set_faults: Callable[[tuple[Cut, ...]], None]
@@ -100,7 +97,6 @@ def _local_wire(fabric, ports, network, nodes=None, sites=None):
                 bind=lambda node, kind, port: endpoints[node].socket(kind, port),
                 addresses=addresses,
                 ports=ports,
-                warnings=fabric.warnings(topology),
                 read_counters=partial(read_class_traffic, lab, "lan"),
                 namespaces={node.name: node.namespace for node in lab.nodes},
                 set_faults=partial(replace_all, lab),

@@ -106,10 +106,10 @@ def _shares(keys):
 
 
 def _check_keys(fabric, keys, rate):
+    if fabric == "loopback":
+        keys = keys - {"mtu"}  # hvlab up refuses it there
     try:
         with FABRICS[fabric](_network(keys, rate)) as wire:
-            if any("ignores the MTU" in warning for warning in wire.warnings):
-                keys = keys - {"mtu"}
             yield from _check_idle(wire, keys)
             if keys & {"rate", "loss"}:
                 for streams in (1, 3):

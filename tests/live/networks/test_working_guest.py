@@ -2,7 +2,7 @@
 
 import pytest
 
-from hvlab import Lab
+from hvlab import Lab, Refused
 
 pytestmark = pytest.mark.slow
 
@@ -47,8 +47,8 @@ async def test_all_parts_go_on_after_migrations_and_a_saved_state(lab):
     assert clients.errors == ()
 
 
-async def test_option_without_effect_is_logged(lab):
-    await lab.create_vm("plain", workload="service:rate=1MiB/s", switch="x", start=False)
+async def test_option_without_effect_is_refused(lab):
+    with pytest.raises(Refused, match=r"service\+uniform:rate=1MiB/s") as refusal:
+        await lab.create_vm("plain", workload="service:rate=1MiB/s", switch="x", start=False)
 
-    (event,) = await lab.events(id=9160)
-    assert "service+uniform:rate=1MiB/s" in event.text
+    assert refusal.value.code == "not-emulated"

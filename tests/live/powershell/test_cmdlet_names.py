@@ -45,7 +45,7 @@ Get-ClusterAffinityRule bystander | ConvertTo-Json; Get-ClusterGroupSet bystande
 """
 
 ADAPTER = "-VMName $name -VMNetworkAdapterName $name"
-ACL = "-Action Deny -Direction Inbound"
+ACL = "-Action Allow -Direction Inbound"
 
 CREATION = rf"""
 New-VMSwitch $short -SwitchType Internal
@@ -68,11 +68,11 @@ Resize-VHD $vhd 8MB; Optimize-VHD $vhd; Test-VHD $vhd; Get-VHD $vhd
 Mount-VHD $vhd -NoDriveLetter; Dismount-VHD $vhd -Passthru
 New-VHD "$vhd.2.vhdx" -ParentPath $vhd | Set-VHD -ParentPath $vhd; Merge-VHD "$vhd.2.vhdx"
 Convert-VHD $vhd "$vhd.vhdx" -DeleteSource -Passthru
-Add-VMHardDiskDrive $name -Path "$vhd.vhdx"; Set-VMHardDiskDrive $name -MaximumIOPS 100 -Passthru
+Add-VMHardDiskDrive $name -Path "$vhd.vhdx"; Set-VMHardDiskDrive $name -MaximumIOPS 0 -Passthru
 Add-VMNetworkAdapter $name -Name $name -Passthru; Add-VMNetworkAdapter $name -Name bystander
 Rename-VMNetworkAdapter $name $name other; Rename-VMNetworkAdapter $name other $name -Passthru
 Connect-VMNetworkAdapter $name -Name $name -SwitchName $short -Passthru
-Set-VMNetworkAdapter $name -Name $name -DhcpGuard On -Passthru
+Set-VMNetworkAdapter $name -Name $name -DeviceNaming On -Passthru
 Set-VMNetworkAdapterVlan {ADAPTER} -Access -VlanId 7 -Passthru
 Set-VMNetworkAdapterIsolation {ADAPTER} -IsolationMode None -Passthru
 Add-VMNetworkAdapterAcl {ADAPTER} {ACL} -RemoteIPAddress 10.0.0.1 -Passthru

@@ -156,3 +156,39 @@ def test_what_only_a_strict_lab_follows_keeps_its_result_and_is_a_gap(ps):
         "VirtualHardDisk.PhysicalSectorSize": "default",
         "-AutomaticStopAction": "not-on-windows",
     }
+
+
+@pytest.mark.parametrize(
+    "call",
+    [
+        "Set-VMProcessor plain -RelativeWeight 200",
+        "Set-VMNetworkAdapter plain -DhcpGuard On",
+        "Add-VMNetworkAdapterAcl plain -Action Deny -Direction Both -RemoteIPAddress 10.0.0.1",
+    ],
+)
+def test_value_that_is_not_emulated_fails_and_is_a_gap(ps, call):
+    ps("if (-not (Get-VM plain*)) { $null = New-VM plain 2MB }")
+
+    result = ps.run(call)
+
+    assert [error["code"] for error in result.errors] == ["not-emulated"]
+    assert [gap["kind"] for gap in result.gaps] == ["missing"]
+
+
+@pytest.mark.parametrize(("capture", "state"), [("Saved", "Saved"), ("CrashConsistent", "Off")])
+def test_export_of_a_running_vm_holds_what_capture_live_state_says(ps, capture, state):
+    assert ps(
+        rf"""$vm = New-VM live{capture} 2MB | Start-VM -Passthru
+        $vm | Set-VM -CheckpointType {"Production" if state == "Saved" else "Standard"}
+        $vm | Export-VM -Path C:\exports -CaptureLiveState Capture{capture}State
+        $vm | Stop-VM -TurnOff; $vm | Remove-VM -Force
+        "$((Import-VM C:\exports\live{capture} -Copy).State)" """
+    ) == [state]
+
+
+def test_data_consistent_export_needs_production_checkpoints(ps):
+    ps("New-VM standard 2MB | Start-VM -Passthru | Set-VM -CheckpointType Standard")
+
+    script = r"Export-VM standard C:\exports -CaptureLiveState CaptureDataConsistentState"
+
+    assert error_of(ps, script)[0] == "not-supported"

@@ -122,20 +122,21 @@ def test_com_ports_acls_and_isolation_read_back_while_the_vm_runs(ps):
     result = ps.run(r"""$vm = New-VM ports 2MB | Start-VM -Passthru
         Set-VMComPort ports 2 \\.\pipe\x -DebuggerMode On; $vm.ComPort1.Path; $vm.ComPort2.Path
         Get-VMComPort ports 2 | Set-VMComPort -Path $null -Passthru | % { $_.Path; $_.DebuggerMode }
-        Set-VMNetworkAdapterIsolation ports -IsolationMode Vlan -DefaultIsolationID 7
-        (Get-VMNetworkAdapterIsolation ports).DefaultIsolationID
-        Add-VMNetworkAdapterAcl ports -Action Deny -Direction Both -RemoteIPAddress 10.0.0.0/8
+        Set-VMNetworkAdapterIsolation ports -IsolationMode None -AllowUntaggedTraffic $true
+        (Get-VMNetworkAdapterIsolation ports).AllowUntaggedTraffic
+        Add-VMNetworkAdapterAcl ports -Action Allow -Direction Both -RemoteIPAddress 10.0.0.0/8
         Add-VMNetworkAdapterExtendedAcl ports Allow Inbound -LocalPort 80 -Weight 5 -Stateful $true
-        Remove-VMNetworkAdapterAcl ports -Action Deny -Direction Inbound -RemoteIPAddress 10.0.0.0/8
+        Remove-VMNetworkAdapterAcl ports -Action Allow -Direction Inbound `
+            -RemoteIPAddress 10.0.0.0/8
         Get-VMNetworkAdapterAcl ports | % { "$($_.Direction) $($_.RemoteAddress)" }
         Get-VMNetworkAdapterExtendedAcl ports | Remove-VMNetworkAdapterExtendedAcl -Passthru |
             % { $_.LocalPort, $_.RemotePort, $_.Weight, $_.Stateful -join ' ' }
         $vm.NetworkAdapters[0].ExtendedAclList.Count""")
     assert (result.errors, result.output) == (
         [],
-        ["", r"\\.\pipe\x", "", "On", 7, "Outbound 10.0.0.0/8", "80 ANY 5 True", 0],
+        ["", r"\\.\pipe\x", "", "On", True, "Outbound 10.0.0.0/8", "80 ANY 5 True", 0],
     )
-    assert ["only stores" in warning for warning in result.warnings] == [True] * 3
+    assert result.warnings == []
     script = "Add-VMNetworkAdapterAcl ports -Action Deny -Direction Both -LocalIPAddress x"
     assert error_of(ps, script)[0] == "bad-adapter"
 

@@ -107,7 +107,7 @@ def test_call_that_windows_refuses_is_a_gap_or_an_error(lenient, strict, call, n
         ("(Get-VM off | Select-Object VMId | Get-VHD).Size", [8 << 20]),
         ("Get-VMHardDiskDrive off | Set-VMHardDiskDrive -ResourcePoolName Primordial", []),
         ("Set-VMNetworkAdapter off -VmmqEnabled $false -FixSpeed10G Off", []),
-        ("(Set-VMProcessor off -RelativeWeight 7 -Passthru).RelativeWeight", [7]),
+        ("(Set-VMProcessor off -Maximum 7 -Passthru).Maximum", [7]),
         ("(Get-VMHost node1).Name; (Get-VMHost -CimSession node1).Name", ["node1"] * 2),
         ("Add-VMMigrationNetwork 10.9.0.0/24 -Passthru | Remove-VMMigrationNetwork", []),
         ("Restore-VMSnapshot before off -Confirm:$false", []),

@@ -46,7 +46,7 @@ $vms = 1, 2 | ForEach-Object {{
     $null = Add-ClusterVirtualMachineRole -VMName $vm.Name
     $vm | Start-VM; $vm | Wait-VM -For Heartbeat; $vm
 }}
-$rule = @{{ VMName = 'gen2'; Action = 'Deny'; Direction = 'Inbound' }}
+$rule = @{{ VMName = 'gen2'; Action = 'Allow'; Direction = 'Inbound' }}
 Add-VMNetworkAdapterAcl @rule -RemoteIPAddress 10.0.0.1
 Add-VMNetworkAdapterExtendedAcl @rule -Weight 1
 $null = New-VMGroup members VMCollectionType; Add-VMGroupMember members -VM $vms
@@ -68,7 +68,6 @@ $samples = @(
     Get-VMBios gen1; Get-VMIdeController gen1; Get-VMFloppyDiskDrive gen1
     Get-VMFirmware gen2; (Get-VMFirmware gen2).BootOrder
     Measure-VM gen1; (Measure-VM gen1).NetworkMeteredTrafficReport
-    Set-VMNetworkAdapter gen1 -MaximumBandwidth 100MB; (Get-VMNetworkAdapter gen1).BandwidthSetting
     Get-VMNetworkAdapter -ManagementOS; Get-VMGroup; Get-VMSwitch; Get-VMMigrationNetwork
     Get-VMHost; (Get-VMHost).SecureBootTemplates; Get-VMHostNumaNode; Get-VMHostSupportedVersion
     $job = Get-VM web | Checkpoint-VM -AsJob | Wait-Job; $job
@@ -124,6 +123,8 @@ samples. Few of these have been confirmed on Windows.
 """
 
 ONLY_IN_HVLAB = {"ClusterSharedVolumeCheck"}
+ONLY_IN_OLD_LABS = {"VMNetworkAdapterBandwidthSetting", "VMNetworkAdapter.BandwidthSetting"}
+"""A bandwidth is refused, and an adapter without one has no such setting."""
 
 REMOVE_ALL_VMS = """
 $all = Get-VM -ComputerName node1, node2
@@ -181,7 +182,7 @@ def test_every_property_of_the_catalogue_has_a_value_or_is_a_gap(ps):
     expected = {
         f"{name}.{empty}" for name, names in EMPTY_ON_WINDOWS.items() for empty in names.split()
     }
-    assert set(result.output) - gaps - expected == ONLY_IN_HVLAB
+    assert set(result.output) - gaps - expected == ONLY_IN_HVLAB | ONLY_IN_OLD_LABS
 
 
 def test_minimum_size_is_a_gap_unless_the_disk_is_blank(ps):

@@ -101,7 +101,7 @@ def test_cmdlets_choose_slots_and_controllers(ps):
         rf"""$global:vm = New-VM one 1MB -Path {V1} -BootDevice IDE
         'a', 'b', 'c' | ForEach-Object {{ $null = New-VHD {V1}\$_.vhd 1MB -Fixed }}
         $second = Add-VMScsiController one -Passthru
-        $second | Add-VMHardDiskDrive -Path {V1}\a.vhd -ControllerLocation 7 -MaximumIOPS 500
+        $second | Add-VMHardDiskDrive -Path {V1}\a.vhd -ControllerLocation 7 -MaximumIOPS 0
         $disk = Add-VMHardDiskDrive one IDE 1 1 {V1}\b.vhd -Passthru
         $disk | Set-VMHardDiskDrive -ToControllerNumber 0 -Path {V1}\c.vhd; $disk.Path
         Remove-VMScsiController one 0
@@ -113,7 +113,7 @@ def test_cmdlets_choose_slots_and_controllers(ps):
         rf"{V1}\c.vhd",
         "Hard Drive on SCSI controller number 0 at location 7",
         "Hard Drive on IDE controller number 0 at location 0",
-        *(500, 1, True, "IDE CD LegacyNetworkAdapter Floppy"),
+        *(0, 1, True, "IDE CD LegacyNetworkAdapter Floppy"),
     ]
     assert error_of(ps, rf"Add-VMHardDiskDrive one SCSI 0 7 {V1}\b.vhd")[0] == "slot-in-use"
     assert error_of(ps, "Get-VMFirmware one")[0] == "wrong-generation"

@@ -70,6 +70,7 @@ public abstract class CatalogueCmdlet : HvlabCmdlet
                 Personality.Refuse(Declaration.Name, new HvlabException("bad-request", $"-{parameter.Name} {omission}.", ErrorCategory.InvalidArgument));
             if (parameter.State is not ("ignored" or "refused")) continue;
             if (!MyInvocation.BoundParameters.TryGetValue(parameter.Name, out var value) || parameter.IsHarmless(value)) continue;
+            if (parameter.Option("same-as") is { } other && Equals(value, MyInvocation.BoundParameters.GetValueOrDefault(other))) continue;
             if (parameter.State == "refused") throw Refusal(parameter, $"{Declaration.Name} -{parameter.Name}");
             var allowsSecondHop = parameter.Name == "Credential" && IsStrict && Windows.SecondHop.LacksCredentials;
             if (isFirst && !allowsSecondHop) Unmodelled.Parameters(this, parameter.Name);

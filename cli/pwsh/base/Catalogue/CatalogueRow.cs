@@ -87,7 +87,7 @@ public sealed class CatalogueRow
     /// <summary>Whether this value of an ignored or refused parameter asks for nothing, or for what holds in hvlab anyway.</summary>
     public bool IsHarmless(object value)
     {
-        if (Array.Exists(Uses, use => use.IsRequired)) return false; // it says what the call acts on
+        if (State != "stored" && Array.Exists(Uses, use => use.IsRequired)) return false; // it says what the call acts on
         value = (value as PSObject)?.BaseObject ?? value;
         if (value is Array items) return items.Cast<object>().All(IsHarmless);
         if (value is null or "" || Guid.Empty.Equals(value)) return true;

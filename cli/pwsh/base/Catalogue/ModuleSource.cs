@@ -101,6 +101,7 @@ public sealed class ModuleSource
         {
             "refused" => $"Not supported: {parameter.Text}",
             "ignored" => parameter.Text ?? "Has no effect.",
+            "stored" when parameter.Has("harmless") => $"Not emulated: hvlab accepts only {parameter.Option("harmless")}.",
             "stored" => parameter.Text ?? "Is only stored.",
             _ => parameter.Text,
         };

@@ -15,7 +15,9 @@ static class CmdletCheck
         }
         foreach (var (word, value) in arguments.Values)
         {
-            if (cmdlet.Parameter(word) is not { State: "ignored" or "refused" } parameter || parameter.IsHarmless(value)) continue;
+            if (cmdlet.Parameter(word) is not { } parameter || parameter.IsHarmless(value)) continue;
+            if (parameter.State is not ("ignored" or "refused") && !parameter.Has("harmless")) continue;
+            if (parameter.Option("same-as") is { } other && arguments.Values.Any(one => one.Key == other && Equals(one.Value, value))) continue;
             var name = $"{cmdlet.Name} -{parameter.Name}";
             if (value == CallCheck.Unknown && parameter.Has("harmless"))
                 yield return ScriptCheck.Unchecked(name, $"the value is computed, and hvlab supports only {parameter.Option("harmless")}");

@@ -83,13 +83,14 @@ public abstract class NewVMBody : ComputerCmdlet
         var takesLargerDefault = features.Contains("default_memory_1_gib") && !MyInvocation.BoundParameters.ContainsKey(nameof(MemoryStartupBytes));
         var memory = takesLargerDefault ? 1L << 30 : MemoryStartupBytes;
         var hasDvdDrive = BootDevice == PowerShell.BootDevice.CD || Generation == 1 && features.Contains("default_dvd_drive");
+        var isLinux = string.Equals(Guest, "Linux", StringComparison.OrdinalIgnoreCase);
         var newVM = new
         {
             name = Name, memory, node = computer.Name, start = false, ha = false, volume, local = volume == null,
             @switch = SwitchName is "" ? null : SwitchName, attach = VHDPath == null ? null : new[] { vhd },
             guest = Guest?.ToLowerInvariant(), kernel = files[0], initrd = files[1], disk_image = files[2], append = KernelArguments,
-            boot = BootFromDisk ? "disk" : null, memory_in_use = string.Equals(Guest, "Linux", StringComparison.OrdinalIgnoreCase) ? 0 : 2L << 20,
-            version = VersionIn(operation, api), generation = Generation, secure_boot = Generation == 2, any_personality = true, iso = hasDvdDrive ? "" : null,
+            boot = BootFromDisk ? "disk" : null, memory_in_use = isLinux ? 0 : 2L << 20,
+            version = VersionIn(operation, api), generation = Generation, secure_boot = Generation == 2 && !isLinux, any_personality = true, iso = hasDvdDrive ? "" : null,
             checkpoint_type = features.Contains("default_production_checkpoints") ? "Production" : null,
         };
         var newVhd = NewVHDPath == null ? null : new { path = vhd, size = NewVHDSizeBytes, kind = "dynamic" };

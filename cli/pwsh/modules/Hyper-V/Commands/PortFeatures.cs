@@ -16,15 +16,12 @@ public abstract class PortFeatureCmdlet : AdapterCmdlet
 {
     public string VMNetworkAdapterName { get; set; }
 
-    protected void WarnNotEnforced(string what) => Unmodelled.Ignore(this, $"hvlab only stores {what}: to separate guests, use Set-VMNetworkAdapterVlan.");
-
     protected void AddRules(string[] texts) => ForEachAdapter(VMNetworkAdapterName, adapter =>
     {
         if (Array.Find(texts, text => text.Contains(';')) is { } bad)
             throw new HvlabException("bad-adapter", $"Invalid ACL '{bad}': a value cannot contain a semicolon", ErrorCategory.InvalidArgument, bad);
         if (!ShouldChange(adapter)) return;
         Store(adapter, CurrentRules(adapter).Select(rule => rule.Text).Concat(texts));
-        WarnNotEnforced("ACLs");
         ForEach(texts, text => PassThrough(VMNetworkAdapterRule.Of(adapter, text)));
     });
 
@@ -61,13 +58,8 @@ public abstract class GetVMNetworkAdapterIsolationBody : GetPortFeatureCmdlet
 
 public abstract class SetVMNetworkAdapterIsolationBody : PortFeatureCmdlet
 {
-    public VMNetworkAdapterIsolationMode IsolationMode { get; set; }
-
-    protected override void Process() => ForEachAdapter(VMNetworkAdapterName, adapter =>
-    {
-        Change(adapter, BoundSettings(), adapter.IsolationSetting);
-        if (IsolationMode != VMNetworkAdapterIsolationMode.None) WarnNotEnforced("the isolation mode");
-    });
+    protected override void Process() =>
+        ForEachAdapter(VMNetworkAdapterName, adapter => Change(adapter, BoundSettings(), adapter.IsolationSetting));
 }
 
 public abstract class GetVMNetworkAdapterAclBody : GetPortFeatureCmdlet

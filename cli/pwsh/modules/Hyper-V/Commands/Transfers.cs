@@ -49,6 +49,7 @@ static class Transfer
 public abstract class ExportVMBody : VMOperationCmdlet
 {
     public string Path { get; set; }
+    public CaptureLiveState? CaptureLiveState { get; set; }
 
     protected override void Process(VirtualMachine vm)
     {
@@ -64,13 +65,21 @@ public abstract class ExportVMBody : VMOperationCmdlet
     }
 
     /// <summary>Export a checkpoint that is taken for the purpose, and then delete it.</summary>
-    static void ExportLive(Operation operation, VirtualMachine vm, string folder)
+    void ExportLive(Operation operation, VirtualMachine vm, string folder)
     {
         var name = vm.CurrentName;
+        bool? memory = CaptureLiveState switch
+        {
+            PowerShell.CaptureLiveState.CaptureSavedState => true,
+            PowerShell.CaptureLiveState.CaptureCrashConsistentState => false,
+            PowerShell.CaptureLiveState.CaptureDataConsistentState when vm.Refresh().Str("checkpoint_type") is not ("Production" or "ProductionOnly") =>
+                throw Unsupported($"a data-consistent export needs a production checkpoint: run Set-VM {name} -CheckpointType ProductionOnly", vm),
+            _ => null,
+        };
         if (VMSnapshot.Of(vm).Count > 0)
             operation.WarnOfGap("Export-VM", $"VM {name} is running, so hvlab exports it without its checkpoints. Save or stop it to include them.");
         var mark = Changes.Mark;
-        var checkpoint = Checkpoints.Follow(operation, vm, vm.Api.Post($"/vms/{name}/checkpoints", new { name = $"Export-VM {DateTime.Now:s}" }));
+        var checkpoint = Checkpoints.Follow(operation, vm, vm.Api.Post($"/vms/{name}/checkpoints", new { name = $"Export-VM {DateTime.Now:s}", memory }));
         try { Checkpoints.Follow(operation, vm, vm.Api.Post($"/vms/{name}/checkpoints/{checkpoint.Id}/export", new { folder })); }
         finally
         {

@@ -1,4 +1,4 @@
-// The ACLs and the isolation of a network adapter. They are only stored: the VM switch enforces VLANs.
+// The ACLs and the isolation of a network adapter. The coordinator refuses those that would filter anything.
 
 using Newtonsoft.Json;
 

@@ -53,6 +53,7 @@ public sealed partial class VirtualMachine : VirtualizationObject, ILoggedByName
         var isDynamic = (body["dynamic_memory"] ?? row["dynamic_memory"])?.ToJsonString() == "true";
         if (isDynamic && memory > row.Long("memory_bytes") && row.Long("memory_minimum") == 0) body["memory_minimum"] ??= MemoryMinimum;
         Commands.WindowsRefusals.CheckChange(this, body);
+        if (Hvlab.Windows.FileNameComparer.Same(body.Str("checkpoint_path")?.TrimEnd('\\'), Path.TrimEnd('\\'))) body["checkpoint_path"] = "";
         Api.Patch($"/vms/{row.Str("name")}", body);
         Differences.CheckChange(row, body);
     }

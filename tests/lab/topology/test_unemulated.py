@@ -1,0 +1,47 @@
+"""A topology with a value that hvlab cannot apply parses, but starts or changes no lab."""
+
+import pytest
+
+from lab.common.errors import NotEmulated
+from lab.topology.topology import parse_topology
+from lab.topology.unemulated import require_emulated
+
+
+def topology(more="", lan=""):
+    text = f"""\
+name: lab
+personality: "2019"
+networks: {{lan: {{subnet: 10.0.1.0/24, gateway: true, {lan}}}}}
+nodes: {{node1: {{memory: 1GiB}}}}
+{more}
+"""
+    return parse_topology(text, "lab.yaml")
+
+
+@pytest.mark.parametrize(
+    ("edit", "named"),
+    [
+        ({"more": "vms: {a: {memory: 1MiB, processor_weight: 5}}"}, "processor_weight 5"),
+        ({"more": "vms: {a: {memory: 1MiB, adapters: [{router_guard: true}]}}"}, "router_guard"),
+        ({"more": "vms: {a: {memory: 1MiB, workload: 'idle:rate=1MB/s'}}"}, "uniform"),
+        ({"more": "vms: {a: {memory: 128MiB, guest: linux, com1_path: p}}"}, "com1_path"),
+        ({"more": "properties: {CrossSubnetDelay: 3000}"}, "SameSubnetDelay"),
+        ({"lan": "mtu: 9000"}, "netns"),
+    ],
+)
+def test_value_is_refused_unless_the_lab_has_it_already(edit, named):
+    edited = topology(**edit)
+
+    with pytest.raises(NotEmulated, match=named):
+        require_emulated(edited, "loopback")
+    with pytest.raises(NotEmulated, match=named):
+        require_emulated(edited, "loopback", stored=topology())
+    require_emulated(edited, "loopback", stored=edited)
+
+
+def test_values_that_ask_for_what_the_lab_does_are_accepted():
+    require_emulated(topology(lan="mtu: 9000"), "netns")
+    require_emulated(topology(lan="mtu: 1500"), "loopback")
+    require_emulated(topology("vms: {a: {memory: 1MiB, com1_path: p}}"), "loopback")
+    both = "timing: {threshold: 33}\nproperties: {CrossSubnetThreshold: 33}"
+    require_emulated(topology(both), "loopback")
