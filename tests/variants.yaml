@@ -54,6 +54,7 @@ tests/compatibility/live/test_mixed_cluster.py:
   - test_guests_migrate_and_fail_over_whichever_release_leads[0ae2bef6]
   - test_guests_migrate_and_fail_over_whichever_release_leads[1795d60e]
   - test_guests_migrate_and_fail_over_whichever_release_leads[dea99239]
+  - test_guests_migrate_and_fail_over_whichever_release_leads[50d5ecb5]
 
 # Other places for a user's package of the same name.
 tests/live/installation/test_packaging.py:

@@ -13,6 +13,12 @@ from tests.compatibility import wire
 from tests.compatibility.live.batch import batch
 from tests.compatibility.live.edited_lab import write_edited_lab
 from tests.compatibility.live.modules import WITH_HELP, help_lines
+from tests.compatibility.live.renamed_lab import (
+    FAULT_LIST,
+    RECORD,
+    write_renamed_lab,
+    write_switched_experiment,
+)
 from tests.compatibility.live.samples import (
     CHAOS_SCHEDULE,
     describe_2022_lab,
@@ -170,6 +176,21 @@ def copy_edited_lab():
     (FILES / "edited-answers.json").write_text(json.dumps(answers))
 
 
+def copy_renamed_lab():
+    folder = WORK / "renamed"
+    folder.mkdir()
+    with batch(folder) as cli:
+        answers = write_renamed_lab(cli, folder)
+    copy_lab_folder(folder / "home/labs/renamed", FILES / "labs/renamed")
+    shutil.copy(folder / RECORD, FILES)
+    shutil.copy(folder / FAULT_LIST, FILES)
+    (FILES / "renamed-answers.json").write_text(json.dumps(answers))
+    write_switched_experiment(folder)
+    shutil.copytree(
+        folder / "switched", FILES / "switched", ignore=shutil.ignore_patterns(*SKIPPED)
+    )
+
+
 def copy_chaos_schedule():
     folder = WORK / "chaos"
     folder.mkdir()
@@ -239,6 +260,7 @@ if __name__ == "__main__":
     copy_etcd_lab()
     copy_stopped_lab()
     copy_edited_lab()
+    copy_renamed_lab()
     copy_chaos_schedule()
     copy_experiment()
     copy_measurements()

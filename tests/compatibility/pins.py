@@ -19,6 +19,7 @@ RELEASES = {
     "1795d60e": HERE / "1795d60e",
     "dea99239": HERE / "dea99239",
     "50d5ecb5": HERE / "50d5ecb5",
+    "2b6b616a": HERE / "2b6b616a",
 }
 """The folder of each released commit, oldest first. It has `pinned/` and `files.tar.xz`."""
 
@@ -35,6 +36,8 @@ SINCE_0_7 = tuple(RELEASES)[7:]
 """The releases that also store an edited lab, with a combined workload and a container image."""
 SINCE_0_8 = tuple(RELEASES)[8:]
 """The releases whose container image also has files, and a checkpoint of a changed program."""
+SINCE_0_9 = tuple(RELEASES)[9:]
+"""The releases that also store a lab with a renamed VM and faults inside a Linux guest."""
 
 REVISIONS = {release: revision for revision, release in enumerate(SINCE_0_2)}
 """The `PROTOCOL_REVISION` of each release."""

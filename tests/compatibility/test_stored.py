@@ -17,6 +17,7 @@ from agent.storage.csvfs.recovery import metadata_reads
 from agent.storage.vhd.locators import resolve_locator
 from agent.vm.configuration import identity_key, read_identities
 from agent.vm.qemu.device_state import decode_state
+from agent.vm.qemu.io.listened_ports import ListenedPorts
 from agent.witness.io.folder import WitnessFolder
 from agent.witness.io.folder_db_copy import CopyFolder
 from agent.witness.lun_layout import RECORDS_BYTES, copy_offset, newest_version, parse_copy_header
@@ -25,6 +26,7 @@ from coordinator.history.summary import SUMMARY, Summary
 from coordinator.store import database
 from coordinator.store.cache import StoreCache
 from coordinator.store.io.sqlite_check import check_store
+from lab.bench.experiment.saved import read_saved
 from lab.faults.listing import Listing
 from lab.process.home import read_record as read_lab
 from lab.topology.importing.cluster import import_cluster
@@ -37,6 +39,7 @@ from protocol.vm_files import VhdPath, child_record_path, recorded_parent
 from san.reservation_record import read_record as read_reservations
 from san.reservation_record import write_record as write_reservations
 from tests.compatibility.live.edited_lab import VMS_EDITED
+from tests.compatibility.live.renamed_lab import FAULT_LIST, RECORD, VMS_RENAMED
 from tests.compatibility.live.samples import (
     MEMO_PROGRAM,
     NOTE,
@@ -54,6 +57,7 @@ from tests.compatibility.pins import (
     SINCE_0_6,
     SINCE_0_7,
     SINCE_0_8,
+    SINCE_0_9,
     assert_kept,
     leaves,
     unpack_files,
@@ -148,6 +152,16 @@ def test_rows_of_a_combined_workload_and_a_container_image_are_read(release, rel
     store = releases[release] / "labs/edited/coordinator/coordinator.sqlite"
 
     check_rows(store, "edited", set(VMS_EDITED), {"disk"}, COMMON_ROWS - {"attempt"})
+
+
+@pytest.mark.parametrize("release", SINCE_0_9)
+def test_rows_of_steps_power_offs_and_overlapping_rounds_are_read(release, releases):
+    store = releases[release] / "labs/renamed/coordinator/coordinator.sqlite"
+    stored = "\n".join(leaves(stored_rows(store)))
+
+    for field in ("carried_steps", "arrived_epoch", "powered_off_epoch", "overlap_s"):
+        assert f".{field} = " in stored
+    check_rows(store, "renamed", set(VMS_RENAMED), {"disk", "vhd"})
 
 
 def check_rows(path, cluster, vms, kinds, common=COMMON_ROWS):
@@ -331,6 +345,7 @@ def read_number(text):
     [
         *((release, "record.jsonl") for release in RELEASES),
         *((release, "live-record.jsonl") for release in SINCE_0_6),
+        *((release, RECORD) for release in SINCE_0_9),
     ],
 )
 def test_run_record_is_read_whole(release, name, releases):
@@ -395,3 +410,33 @@ def test_fault_list_is_read_with_each_kind_of_effect(release, releases):
     assert len({type(effect) for effect in listing.effects}) == 9
     assert_kept(leaves(stored), leaves(listing.dump()))
     assert_kept(leaves(printed["faults"]), leaves([fault.public() for fault in listing.faults]))
+
+
+@pytest.mark.parametrize("release", SINCE_0_9)
+def test_fault_list_is_read_with_the_faults_inside_a_guest(release, releases):
+    stored = json.loads((releases[release] / FAULT_LIST).read_text())
+
+    listing = Listing.load(stored)
+
+    kinds = {type(effect).__name__ for effect in listing.effects}
+    assert kinds == {"ClockShift", "GuestFrozen", "ProgramKilled"}
+    assert_kept(leaves(stored), leaves(listing.dump()))
+
+
+@pytest.mark.parametrize("release", SINCE_0_9)
+def test_ports_on_which_a_guest_has_listened_are_read(release, releases):
+    lab = releases[release] / "labs/renamed"
+    cache = StoreCache()
+    for key, value in stored_rows(lab / "coordinator/coordinator.sqlite").items():
+        cache.apply(key, 1, value)
+    (path,) = lab.glob("consoles/*.ports")
+
+    assert ListenedPorts(path, cache.vms["app"].spec).read() == [8080]
+
+
+@pytest.mark.parametrize("release", SINCE_0_9)
+def test_journal_has_its_planned_runs_and_former_names(release, releases):
+    saved = read_saved(releases[release] / "switched")
+
+    assert saved.planned_runs == 4
+    assert saved.former_names == {"link_delay=off": "link_delay=False"}
