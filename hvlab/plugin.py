@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from hvlab._plugin.hook_wrapper import hook_wrapper
-from hvlab._plugin.names import GAP, HIDDEN, MARKER, OVERDUE, REFUSED, SLOW, UNCHECKED, WARNING
+from hvlab._plugin.names import GAP, MARKER, OVERDUE, REFUSED, SLOW, UNCHECKED, WARNING
 from hvlab._plugin.progress import printers
 from hvlab.errors import is_expected
 
@@ -137,7 +137,6 @@ def pytest_terminal_summary(terminalreporter: "pytest.TerminalReporter") -> None
     _summarize(terminalreporter, WARNING, "what hvlab's commands warned of")
     _summarize(terminalreporter, REFUSED, "connections that the lab refused")
     _summarize(terminalreporter, SLOW, "slow tests with emulated Linux guests")
-    _summarize(terminalreporter, HIDDEN, "warning: one hvlab marker hides another")
 
 
 def _summarize(terminalreporter: "pytest.TerminalReporter", kind: str, title: str) -> None:

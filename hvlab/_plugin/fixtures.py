@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from hvlab._plugin.names import HIDDEN, MARKER
+from hvlab._plugin.names import MARKER
 from hvlab._plugin.verdicts import FAILED
 from hvlab.errors import LabError, is_expected
 from hvlab.io.command import Command
@@ -63,17 +63,15 @@ class Shared:
 
 
 def _marker_options(request: pytest.FixtureRequest) -> Mapping[str, Any]:
-    """Return the keyword arguments of the test's closest `hvlab` marker."""
-    marker = request.node.get_closest_marker("hvlab")
-    if marker is not None and marker.args:
-        raise pytest.UsageError(f"the hvlab marker takes only keyword arguments: {MARKER}")
-    options = {} if marker is None else dict(marker.kwargs)
-    size = {"nodes", "topology"}  # either replaces the other
-    replaced = options.keys() | (size if options.keys() & size else set())
-    names = {name for other in request.node.iter_markers("hvlab") for name in other.kwargs}
-    if hidden := ", ".join(sorted(names - replaced)):
-        text = f"Only the closest marker counts, so {hidden} had no effect: repeat it there."
-        request.node.user_properties.append((HIDDEN, text))
+    """Combine the `hvlab` markers of the test, its class and its module. The closest one wins."""
+    options: dict[str, Any] = {}
+    for marker in reversed(list(request.node.iter_markers("hvlab"))):
+        if marker.args:
+            raise pytest.UsageError(f"the hvlab marker takes only keyword arguments: {MARKER}")
+        if "nodes" in marker.kwargs or "topology" in marker.kwargs:  # either replaces the other
+            options.pop("nodes", None)
+            options.pop("topology", None)
+        options.update(marker.kwargs)
     if fabric := request.config.getoption("hvlab_fabric", None):
         options["fabric"] = options.get("fabric") or fabric
     return options

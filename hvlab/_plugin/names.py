@@ -5,7 +5,6 @@ MARKER = (
     "winrm=False, check=False, compare_memory=True): configure the `lab` and `cluster` fixtures"
 )
 GAP = "hvlab gap"
-HIDDEN = "hvlab hidden marker"
 UNCHECKED = "hvlab not checked"
 OVERDUE = "hvlab overdue"
 WARNING = "hvlab warning"

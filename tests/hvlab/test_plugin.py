@@ -43,19 +43,25 @@ def test_invalid_marker_is_rejected_before_a_lab_starts(tmp_path: Path) -> None:
     assert not home.exists()
 
 
-HIDDEN = """
+MARKED = """
 import pytest
 
-pytestmark = pytest.mark.hvlab(nodes=2, strict=True)
+pytestmark = pytest.mark.hvlab(topology="no-such-topology", check=True, personality=2012)
 
-@pytest.mark.hvlab(topology="no-such-topology")
-def test_hides(lab): ...
+@pytest.mark.hvlab(nodes=1, personality=2022)
+@pytest.mark.asyncio
+async def test_marked(lab):
+    assert lab.nodes == ("node1",)
+    assert await lab.run("affinity", "list") == []  # this needs 2022
+    await lab.create_vm("db", "8MiB")
+    assert await lab.disruptions() == []  # this needs the check
 """
 
 
 @pytest.mark.slow
-def test_summary_names_the_arguments_that_a_marker_hides(tmp_path):
-    (tmp_path / "test_hidden.py").write_text(HIDDEN)
+@pytest.mark.live
+def test_markers_combine_and_the_closest_wins(tmp_path):
+    (tmp_path / "test_marked.py").write_text(MARKED)
 
     run = subprocess.run(
         [sys.executable, "-m", "pytest", "-q", "--basetemp", tmp_path / "pytest"],
@@ -66,7 +72,7 @@ def test_summary_names_the_arguments_that_a_marker_hides(tmp_path):
         check=False,
     )
 
-    assert "so strict had no effect" in run.stdout
+    assert run.returncode == 0, run.stdout
 
 
 UNCHECKED = """
