@@ -76,14 +76,9 @@ def _input_digests(experiment: Experiment) -> dict[str, str]:
     return {name: _hash(" ".join(each))[:DIGEST_CHARS] for name, each in digests.items()}
 
 
-def has_whole_identity(start: Run) -> bool:
-    """Releases up to 0.7.0 recorded neither the input files nor all conditions."""
-    return "inputs" in start
-
-
 def require_same_inputs(starts: Sequence[Run], now: Run, folder: Path) -> None:
-    for start in filter(has_whole_identity, starts):
-        inputs = start["inputs"]
+    for start in starts:
+        inputs = start.get("inputs", {})  # releases up to 0.7.0 did not record them
         if changed := [name for name in inputs if inputs[name] != now["inputs"].get(name)]:
             raise TopologyError(
                 f"{', '.join(changed)} changed after the runs in {folder / JOURNAL}: choose "

@@ -24,7 +24,6 @@ from lab.bench.experiment.design import Experiment
 from lab.bench.experiment.identity import (
     as_begun,
     changed_conditions,
-    has_whole_identity,
     require_same_inputs,
     start_entry,
 )
@@ -187,16 +186,14 @@ def _keep_or_set_aside(
     """Return whether the journal's runs count. If not, copy it to another file."""
     starts = [entry for entry in entries if "design" in entry]
     require_same_inputs(starts, now, folder)
-    if now["inputs"] and not has_whole_identity(starts[0]):
-        names = ", ".join(now["inputs"])
-        note(f"warning: an earlier release began these runs, so a change of {names} is not seen.")
     changes = "; ".join(changed_conditions(starts[-1], now))
     if not changes:
         return True
-    # Earlier releases promised that an upgrade continues their experiments.
-    if is_complete or not has_whole_identity(starts[-1]):
-        note(f"warning: the runs in {folder} had other conditions ({changes}).")
-        return True
+    if is_complete:
+        raise TopologyError(
+            f"{folder} has finished runs that had other conditions ({changes}): choose another "
+            "folder with --output, and compare the two with hvlab compare"
+        )
     copies = (folder / f"runs-{number}.jsonl" for number in itertools.count(1))
     copy = next(path for path in copies if not path.exists())
     with copy.open("xb") as file:

@@ -36,7 +36,6 @@ from tests.compatibility.pins import (
     SINCE_0_3,
     SINCE_0_5,
     SINCE_0_7,
-    SINCE_0_8,
     assert_kept,
     key_paths,
     leaves,
@@ -350,10 +349,8 @@ def test_interrupted_experiment_does_only_its_missing_runs(release, tmp_path):
 
     assert [run["repeat"] for run in before["migrations"]] == [1, 1]
     assert [run["repeat"] for run in results["migrations"]] == [1, 1, 2, 2]
-    if release in SINCE_0_8:  # its journal names the source, so the runs are set aside and redone
-        assert (folder / "sweep-results/runs-1.jsonl").read_bytes() == journal
-    else:
-        assert_kept(leaves(before | {"folder": results["folder"]}), leaves(results))
+    # Runs of another version are no repeats, so they are set aside whole, and done again.
+    assert (folder / "sweep-results/runs-1.jsonl").read_bytes() == journal
 
 
 @pytest.mark.parametrize("release", SINCE_0_5)

@@ -75,17 +75,27 @@ def test_comparison_names_an_edited_trace(tmp_path):
     assert "app.json" in difference
 
 
-@pytest.mark.parametrize("changes", [{}, {"source": "other"}, {"warmup": 3}, {"machine": "other"}])
-def test_finished_runs_of_other_conditions_are_reused_with_a_warning(changes, tmp_path):
+def test_finished_runs_of_the_same_conditions_are_reused(tmp_path):
     experiment = with_trace(tmp_path, 10)
-    output = save_one_run(experiment, tmp_path / "out", **changes)
-    notes = []
+    output = save_one_run(experiment, tmp_path / "out")
 
-    run_experiment(experiment, output, notes.append)
+    _, runs = run_experiment(experiment, output, print)
 
-    warnings = [note for note in notes if note.startswith("warning")]
-    assert len(warnings) == len(changes)
-    assert all(key in warnings[0] for key in changes)
+    assert len(runs) == 1
+
+
+@pytest.mark.parametrize(
+    ("key", "value"), [("source", "other"), ("warmup", 3), ("machine", "other")]
+)
+def test_finished_runs_of_other_conditions_are_refused_and_kept(key, value, tmp_path):
+    experiment = with_trace(tmp_path, 10)
+    output = save_one_run(experiment, tmp_path / "out", **{key: value})
+    before = (output / "runs.jsonl").read_text()
+
+    with pytest.raises(TopologyError, match=rf"{key}.*--output"):
+        run_experiment(experiment, output, print)
+
+    assert (output / "runs.jsonl").read_text() == before
 
 
 @pytest.mark.live
