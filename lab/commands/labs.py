@@ -25,7 +25,7 @@ from cli.session import Json, examples
 from hvlab._packaging.paths import child_environment
 from lab.common.errors import LabError, NoSuchLab, TopologyChanged
 from lab.containers.shared_folder import shared_lab
-from lab.deploy.applied import kept_images, not_applied
+from lab.deploy.applied import not_applied
 from lab.net.vmswitch.config import NAME as VM_SWITCH
 from lab.process.home import FAULT_LIST, WINRM_HOST, Home, LabRecord, find_record
 from lab.process.interrupts import cancel_on_signals
@@ -422,7 +422,7 @@ def up(
         from lab.topology.effects import unused_keys
 
         # They are among the progress lines, which --json omits.
-        for message in (*unused_keys(spec), *kept_images(record.state_dir)):
+        for message in unused_keys(spec):
             typer.echo(f"{spec.name}: {message}", err=True)
         outcome = {"resumed": resumes, "kept": kept, "changes": list(map(str, changes))}
         print_json({**record.public(), "console": console_url, **outcome})

@@ -37,15 +37,13 @@ class Applied:
     problems: list[str] = field(default_factory=list)
     """Each change that the last attempt did not apply, with the reason and the remedy."""
 
-    warnings: list[str] = field(default_factory=list)
-    """Each VM that keeps an image which has been rebuilt, with the remedy."""
-
 
 def read_applied(folder: Path) -> Applied | None:
     try:
         data = parse_json((folder / FILE).read_text(encoding="utf-8"))
         if data.pop("format") != FORMAT:
             raise ValueError("unsupported format version")
+        data.pop("warnings", None)  # up to 0.9.0, rebuilt images; each `up` finds them again
         return Applied(**data)
     except FileNotFoundError:
         return None
@@ -92,11 +90,6 @@ def not_applied(folder: Path) -> list[str]:
     with contextlib.suppress(FileNotFoundError):
         problems += (folder / HELD_BACK).read_text(encoding="utf-8").splitlines()
     return problems
-
-
-def kept_images(folder: Path) -> list[str]:
-    applied = read_applied(folder)
-    return [] if applied is None else applied.warnings
 
 
 def replace_topology(folder: Path, topology: "Topology") -> None:

@@ -24,7 +24,7 @@ from lab.deploy.applied import Applied, describe_problems
 from lab.deploy.cluster_remedies import find_remedy
 from lab.deploy.disk_remedies import DISK_KEYS, find_vhd, vhd_remedy
 from lab.deploy.form_disks import with_retry
-from lab.deploy.program_sources import REBUILT, find_changed_sources, read_files
+from lab.deploy.program_sources import find_changed_sources, read_files
 from lab.deploy.provisioning import CONTENT_STEPS, Provisioner
 from lab.deploy.remedy import Command, Remedy, by_commands, hvlab
 from lab.deploy.vm_remedies import (
@@ -108,7 +108,7 @@ class Applier:
         for section, name in adopted & {change.path[:2] for change, _ in problems}:
             del applied.settings[section][name]  # so that the edit can still be undone
         applied.problems = describe_problems(problems)
-        self.save(applied if problems or applied.warnings else None)
+        self.save(applied if problems else None)
         return done
 
     def _changes(self) -> list[Change]:
@@ -121,28 +121,12 @@ class Applier:
         return compare(self.applied.settings, wanted) + unfinished
 
     async def _changed_sources(self, known: set[tuple[str, ...]]) -> list[Change]:
-        """Return the edited files, and warn of rebuilt images, which no existing VM can take."""
-        self.applied.warnings = []
-        edited = []
-        for change in await find_changed_sources(self._api, self._topology):
-            name = change.path[1]
-            if change.path in known or ("vms", name) in known:
-                continue
-            if change.verb != REBUILT:
-                edited.append(change)
-                continue
-            self.applied.replaceable_vms.append(name)
-            self.applied.warnings.append(f"warning: {change}: {self._image_advice(name)}")
-            self._tell(self.applied.warnings[-1])
-        return edited
-
-    def _image_advice(self, name: str) -> str:
-        return (
-            f"{name} keeps the old image, because that shares a disk with its data. To keep the "
-            "data, add a VM of another name for the new image. To give it up, run "
-            f"{self._command('vm shut-down', name)}, {self._command('vm delete', name)} and "
-            f"{self.again}"
-        )
+        """Return the edited files and the rebuilt images, unless the topology changes them too."""
+        return [
+            change
+            for change in await find_changed_sources(self._api, self._topology)
+            if change.path not in known and change.path[:2] not in known
+        ]
 
     async def _forget_absent_vms(self) -> None:
         """Let a VM count as new if it was never created, or was deleted to be replaced."""

@@ -8,7 +8,7 @@ import pytest
 
 from hvlab import CommandFailed, Failed, Lab, NotSeen, Refused
 from hvlab._plugin.failure_report import sections
-from lab.deploy.applied import kept_images
+from lab.deploy.applied import not_applied
 from lab.oci.convert import VARIABLE
 from protocol.io.image_claims import CLAIMS_FOLDER
 from tests.live.wires import needs_rights
@@ -146,13 +146,14 @@ async def test_up_follows_edits_and_a_wait_ends_with_the_boot(image, tmp_path):
         old_disk = (await lab.run("vm", "show", "app"))["disk_image"]
         assert not list(tmp_path.glob(f"converted/*/{CLAIMS_FOLDER}/*"))
         save_image(image, [[entry("new")]], Cmd=["/new"])
-        await lab.run("up", topology)
-        assert "app keeps the old image" in kept_images(lab.logs.parent)[0]
+        with pytest.raises(Refused, match=r"(?s)rebuilt.*vm rename app") as refusal:
+            await lab.run("up", topology)
+        assert refusal.value.code == "topology-changed"
         await lab.run("vm", "delete", "app")
         topology.write_text(topology.read_text().replace("word", "word, start: false"))
         await lab.run("up", topology)
         assert (await lab.run("vm", "show", "app"))["disk_image"] != old_disk
-        assert not kept_images(lab.logs.parent)
+        assert not not_applied(lab.logs.parent)
 
 
 @needs_rights
