@@ -87,10 +87,10 @@ class Vm:
     epoch: int
     """Increases with every change of owner and every restart."""
 
-    steps: int
+    steps: int | None
     """The number of steps that the guest has executed. A cold start resets it to 0.
 
-    It is also 0 where the API has null, because the count is not known.
+    None if it is not known, as for a checkpoint that has not resumed.
     """
 
     address: str
@@ -286,8 +286,6 @@ def read(kind: type[Value], data: Mapping[str, Any]) -> Value:
         for field in fields(kind)
         if data.get(field.name) is not None or field.default is field.default_factory is MISSING
     }
-    if known.get("steps", 0) is None:  # released tests compare it in `expect`, whatever the state
-        known["steps"] = 0
     if "disk_io" in known:
         known["disk_io"] = read(DiskIo, known["disk_io"])
     return kind(**{key: tuple(x) if isinstance(x, list) else x for key, x in known.items()})

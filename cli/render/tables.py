@@ -240,7 +240,7 @@ def vms(rows: "Iterable[Vm]") -> rich.table.Table:
             format_size(row.get("memory_bytes")),
             text(row.get("workload")),
             format_count(row.get("steps")),
-            _dirty_rate(row),
+            format_rate(row.get("dirty_bytes_per_s")),
         ]
         for row in rows
     ]
@@ -294,7 +294,7 @@ def vm(row: "Vm", more_addresses: Sequence[list[str]] = ()) -> rich.table.Table:
         *([["clients", "proxied"]] if row.get("proxied") else []),
         *_integration(row),
         ["guest steps", format_count(row.get("steps"))],
-        ["dirty rate", _dirty_rate(row)],
+        ["dirty rate", format_rate(row.get("dirty_bytes_per_s"))],
         *([label, value] for label, value in disk_io.facts(row.get("disk_io"))),
         ["migration", text(row.get("attempt"))],
     ]
@@ -341,11 +341,6 @@ def _integration(row: "Vm") -> list[list[str]]:
     }
     is_linux = row.get("guest") == "linux"
     return [[label, value] for label, value in fields.items() if value and is_linux]
-
-
-def _dirty_rate(row: "Vm") -> str:
-    """Return the rate that the guest reports. A Linux guest reports none."""
-    return "-" if row.get("guest") == "linux" else format_rate(row.get("dirty_bytes_per_s"))
 
 
 def _availability(row: "Vm") -> str:

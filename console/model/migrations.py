@@ -26,10 +26,11 @@ def watchable_rate(vm: Vm) -> tuple[str, int]:
     """Return a rate limit at which copying the VM takes about WATCHABLE_S, and the seconds.
 
     Pages that the guest writes meanwhile are sent again, so its dirty rate is added. A small VM
-    is copied sooner, because there is a lowest limit.
+    is copied sooner, because there is a lowest limit. If the dirty rate is not known, the seconds
+    are those of one pass over the memory.
     """
     memory_bytes = min(vm.get("memory_in_use") or vm["memory_bytes"], vm["memory_bytes"])
-    dirty = vm["dirty_bytes_per_s"]
+    dirty = vm["dirty_bytes_per_s"] or 0.0
     wanted = max(memory_bytes / WATCHABLE_S + dirty, RATE_BYTES_PER_S_MIN)
     tenths = math.ceil(10 * wanted / MB)
     return f"{tenths / 10:g}MB/s", max(1, round(memory_bytes / (tenths * MB / 10 - dirty)))

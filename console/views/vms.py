@@ -149,7 +149,7 @@ def _hardware(details: Vm) -> Iterator[tuple[str, Value]]:
             yield "Computer Name", guest_name
         return
     yield "Workload", details["workload"]
-    if details["running"] and details["workload"] != "linux":  # which reports no rate
+    if details["running"] and details["dirty_bytes_per_s"] is not None:
         yield "Dirty Rate", format_rate(details["dirty_bytes_per_s"])
 
 

@@ -140,7 +140,7 @@ def node_facts(state: CoreState, name: NodeName) -> NodeFacts:
         "incarnation": None if agent is None else agent.incarnation,
         "memory_bytes": memory_bytes,
         "memory_free_bytes": max(0, free_bytes(state, name)),
-        "memory_kept_bytes": 0 if agent is None else sum(agent.cached_images.values()),
+        "memory_kept_bytes": None if agent is None else sum(agent.cached_images.values()),
         "lease_s": None if agent is None else agent.lease_s,
         "silent_s": None if agent is None else max(0.0, state.now - agent.heard_at),
         "disk_io": disk_io.of_node(state, agent),

@@ -35,7 +35,7 @@ class VmActivity(NamedTuple):
 
     state: ResourceState
     steps: int | None
-    dirty_bytes_per_s: float = 0.0
+    dirty_bytes_per_s: float | None
     running: bool = False
     holds: Hold = Hold.NONE
     guest: GuestReport | None = None
@@ -47,16 +47,15 @@ def vm_activity(state: CoreState, row: VmRow) -> VmActivity:
     report = None if owner is None else owner.vms.get(row.name)
     shown = vm_state(state, row)
     steps = state.guest_steps(row)
-    if report is None:
-        return VmActivity(shown, steps)
-    if report.epoch != row.epoch or shown is ResourceState.UNKNOWN:
-        return VmActivity(shown, steps, report.dirty_bytes_per_s)
+    if report is None or report.epoch != row.epoch or shown is ResourceState.UNKNOWN:
+        return VmActivity(shown, steps, dirty_bytes_per_s=None if row.live else 0.0)
+    reports_rate = row.spec.guest is None  # a Linux guest's writes are tracked only on request
     lost = report.lost_volume and f"node {row.owner} cannot reach {report.lost_volume}"
     reason = lost or report.disk_full
     return VmActivity(
         state=shown,
         steps=steps,
-        dirty_bytes_per_s=report.dirty_bytes_per_s,
+        dirty_bytes_per_s=report.dirty_bytes_per_s if reports_rate else None,
         running=report.running,
         holds=report.holds,
         guest=report.guest,
@@ -71,7 +70,8 @@ def vm_data(state: CoreState, row: VmRow, stored: StoredVm) -> Vm:
     contact, report = _guest_contact(row, power_state, now.guest)
     exchanged = report if row.settings.data_exchange_service else NO_CONTACT
     started_at = row.started_at if row.live else None
-    is_known = now.state is not ResourceState.UNKNOWN
+    is_unreachable = row.live and not state.agents.by_incarnation(row.owner, row.owner_incarnation)
+    is_known = now.state is not ResourceState.UNKNOWN and not is_unreachable
     return {
         # The first fields have a fixed order, so some of `stored` are named here too.
         "name": stored["name"],
@@ -154,7 +154,7 @@ def stored_fields(state: CoreState, row: VmRow) -> StoredVm:
         "attempt": row.attempt,
         "reason": row.failed or row.waiting,
         "memory_assigned_bytes": row.counted_bytes if row.live else 0,
-        "memory_demand_bytes": dynamic_memory.demand_bytes(row) if has_demand else 0,
+        "memory_demand_bytes": _memory_demand_bytes(row),
         "memory_status": dynamic_memory.status(row) if has_demand else "",
         "saved": row.spec.saved is not None,
         "paused": row.paused,
@@ -168,6 +168,12 @@ def stored_fields(state: CoreState, row: VmRow) -> StoredVm:
         "checkpoint_files": checkpoint_files(state, row),
         "configuration_state": configuration_state(state, row).value,
     }
+
+
+def _memory_demand_bytes(row: VmRow) -> int | None:
+    if not row.live:
+        return 0
+    return dynamic_memory.demand_bytes(row) if row.spec.follows_demand else None
 
 
 def _settings(state: CoreState, row: VmRow) -> VmSettings:

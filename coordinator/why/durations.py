@@ -215,7 +215,7 @@ def _describe_overlap(record: Attempt, other: Attempt) -> str:
 
 def _switchover_causes(record: Attempt, rounds: Rounds, log: Sequence[Record]) -> Iterator[Cause]:
     """Yield the causes from the switchover on, or the unfinished round of an aborted attempt."""
-    blackout_s, target = record["blackout_s"] or 0.0, record["target"]
+    blackout_s, target = record["blackout_s"], record["target"]
     record = in_steady_time(record)
     decided_at = next((steady_at(event) for event in log if event["id"] in DECISION_EVENTS), None)
     if record["decision"] != "committed":

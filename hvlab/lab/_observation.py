@@ -51,7 +51,7 @@ class LabObservation(LabBase):
         """Wait until `holds(state)` is true, and return that state.
 
         The result of `holds` is awaited if it can be. On timeout, raises `NotSeen`, which fails the
-        test and shows the last state.
+        test and shows the last state. A comparison with `steps` that are not known is not yet true.
 
         ```python
         await lab.expect(lambda cluster: cluster.nodes["node1"].state == "Down", within_s=10)
@@ -60,15 +60,22 @@ class LabObservation(LabBase):
         deadline = asyncio.get_running_loop().time() + within_s
         seen: ClusterState | Unreachable
         while True:
+            cause = None
             try:
                 seen = await self.state()
             except Unreachable as exc:
                 seen = exc
             else:
-                if await _evaluate(holds, seen):
-                    return seen
+                try:
+                    if await _evaluate(holds, seen):
+                        return seen
+                except TypeError as error:
+                    if not _with_unknown_steps(seen):
+                        raise
+                    cause = error
             if asyncio.get_running_loop().time() >= deadline:
-                raise NotSeen(f"condition not met within {within_s:g} s; last state: {seen}")
+                message = f"condition not met within {within_s:g} s; last state: {seen}"
+                raise NotSeen(message) from cause
             await asyncio.sleep(LOOK_EVERY_S)
 
     async def expect_always(
@@ -89,7 +96,13 @@ class LabObservation(LabBase):
                 seen = await self.state()
             except Unreachable as error:
                 raise Inconclusive(f"the condition could not be checked: {error}") from None
-            if not await _evaluate(holds, seen):
+            try:
+                is_true = await _evaluate(holds, seen)
+            except TypeError as error:
+                if not (names := _with_unknown_steps(seen)):
+                    raise
+                raise Inconclusive(f"the steps of {', '.join(names)} are not known") from error
+            if not is_true:
                 raise NotSeen(f"condition false after {passed_s:.1f} of {for_s:g} s; state: {seen}")
             if passed_s >= for_s:
                 return seen
@@ -156,6 +169,11 @@ class LabObservation(LabBase):
                 break
             after = events[-1].index
         return events
+
+
+def _with_unknown_steps(state: ClusterState) -> list[str]:
+    """Return the VMs whose `steps` is None, so that a comparison with it raises TypeError."""
+    return [vm.name for vm in state.vms.values() if vm.steps is None]
 
 
 async def _evaluate(holds: Callable[[ClusterState], object], state: ClusterState) -> bool:

@@ -80,7 +80,9 @@ class NodeFacts(NodeLine, HostSettings):
     mac_maximum: Annotated[str, "the last of them"]
     memory_free_bytes: Annotated[int, "memory available for VMs, including cached images"]
     memory_kept_bytes: Annotated[
-        int, "cached memory images of VMs that left; evicted when VMs need the space"
+        int | None,
+        "cached memory images of VMs that left, evicted when VMs need the space; "
+        "null if it is not connected",
     ]
     lease_s: float | None
     silent_s: Annotated[

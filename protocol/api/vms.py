@@ -156,7 +156,9 @@ class StoredVm(VmSettings):
     parent_checkpoint_name: str | None
     checkpoint_job: Annotated[str | None, "the kind of its open checkpoint job"]
     memory_assigned_bytes: Annotated[int, "what its node has given it; 0 if it is off"]
-    memory_demand_bytes: Annotated[int, "0 unless a synthetic guest has dynamic memory"]
+    memory_demand_bytes: Annotated[
+        int | None, "0 if it is off; null unless a synthetic guest has dynamic memory"
+    ]
     memory_status: Annotated[str, "OK, Low or Warning; empty without a demand"]
     paused: Annotated[bool, "a user has paused the VM"]
     shutdown_failure: Annotated[str, "why its guest was turned off and not shut down"]
@@ -175,7 +177,7 @@ class Vm(StoredVm):
         int | None,
         "workload steps since the guest's boot, or for Linux ms of running; null if not known",
     ]
-    dirty_bytes_per_s: float
+    dirty_bytes_per_s: Annotated[float | None, "null if not known, as for a running Linux guest"]
     busy_processors: Annotated[float | None, "its modelled load; null if not known"]
     sent_bytes_per_s: Annotated[int | None, "its modelled traffic; null if not known"]
     disk_io: Annotated[

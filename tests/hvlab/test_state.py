@@ -41,3 +41,7 @@ def test_state_names_the_node_whose_io_is_redirected() -> None:
 
     assert str(state).endswith("VMs: none; Volume1 redirected on node2")
     assert state.volumes["Volume1"].disk_io is None
+
+
+def test_unknown_steps_are_not_zero() -> None:
+    assert cluster_state(STATUS, [{**VM, "steps": None}]).vms["sql01"].steps is None

@@ -24,7 +24,7 @@ from coordinator.store.rows import VmRow
 from protocol.api.attempts import Attempt
 from protocol.api.disk_io import DiskIo
 from protocol.api.nodes import NodeFacts
-from protocol.names import PAGE_BYTES, NodeState, Outcome
+from protocol.names import PAGE_BYTES, NodeState, Outcome, ResourceState
 
 Samples = Iterable[tuple[Sequence[str], float]]
 
@@ -34,9 +34,7 @@ class VmSample(NamedTuple):
     node: str
     steps: int | None
     dirty_bytes_per_s: float | None
-    """None for a Linux guest, which reports no rate."""
-
-    running: bool
+    running: bool | None
     disk_io: DiskIo | None
 
 
@@ -209,13 +207,12 @@ def _vm_counts(snapshot: StatusSnapshot) -> Metric:
 
 def vm_sample(snapshot: StatusSnapshot, row: VmRow) -> VmSample:
     now = vm_activity(snapshot.state, row)
-    rate = now.dirty_bytes_per_s if row.spec.guest is None else None
     return VmSample(
         name=row.name,
         node=row.owner,
         steps=now.steps,
-        dirty_bytes_per_s=rate,
-        running=now.running,
+        dirty_bytes_per_s=now.dirty_bytes_per_s,
+        running=None if now.state is ResourceState.UNKNOWN else now.running,
         disk_io=disk_io.of_vm(snapshot.state, row),
     )
 
@@ -234,7 +231,7 @@ def _vms_running(vms: Sequence[VmSample]) -> Metric:
         "hvlab_vm_running",
         "1 if the guest is running on this node, 0 if it is paused or off.",
         ("vm", "node"),
-        (([vm.name, vm.node], vm.running) for vm in vms),
+        (([vm.name, vm.node], vm.running) for vm in vms if vm.running is not None),
     )
 
 

@@ -14,7 +14,8 @@ pytestmark = pytest.mark.hvlab(topology=Path(__file__).with_name("cluster.yaml")
 
 async def expect_progress(lab: Lab, name: str) -> None:
     steps = (await lab.vm(name)).steps
-    await lab.expect(lambda now: now.vms[name].steps > steps + 20)
+    assert steps is not None
+    await lab.expect(lambda now: (later := now.vms[name].steps) is not None and later > steps + 20)
 
 
 async def create_writer(lab: Lab) -> str:

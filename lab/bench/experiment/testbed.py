@@ -365,7 +365,7 @@ class Testbed:
         prepare_s = probe.prepare_s(record["steps"])
         return record, Measurement(
             total_s=done_s - (prepare_s or 0.0),
-            blackout_s=record["blackout_s"] or 0.0,
+            blackout_s=blackout_s(record),
             cpu_s=probe.cpu_used_s(prepare_s or 0.0, done_s),
             memory_bytes=case.memory_bytes,
             prepare_s=prepare_s,
@@ -414,7 +414,8 @@ def total_s(completed: Attempt) -> float:
 
 
 def blackout_s(completed: Attempt) -> float:
-    assert completed["blackout_s"] is not None, "a completed migration has a blackout"
+    if completed["blackout_s"] is None:
+        raise NotAvailable("The source was lost before it reported the migration's blackout.")
     return completed["blackout_s"]
 
 

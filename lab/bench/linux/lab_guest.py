@@ -5,6 +5,7 @@ from lab.bench.experiment.testbed import (
     NODES,
     POLL_INTERVAL_S,
     VM,
+    blackout_s,
     time_to_resume_s,
 )
 from lab.bench.linux.clients import Endpoint, GuestLost, wait_for_redis
@@ -44,7 +45,7 @@ class LabGuest:
         return Migrated(
             total_s=await time_to_resume_s(cluster, record) - prepare_s,
             prepare_s=prepare_s,
-            blackout_s=record["blackout_s"] or 0.0,
+            blackout_s=blackout_s(record),
             wire_bytes=record["wire_bytes"],
             blackout_parts=record["blackout"],
             forecast_errors={

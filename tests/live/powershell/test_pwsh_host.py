@@ -132,3 +132,13 @@ def test_vm_lives_on_a_further_drive_and_is_exported_to_a_share(ps):
 
     assert (result.errors, result.warnings) == ([], [])
     assert result.output == [r"D:\VMs\web", r"D:\VMs\web\a.vhdx", r"D:\VMs\web\a.vhdx", True]
+
+
+def test_unknown_traffic_is_an_error_and_not_zero(lab, ps):
+    service = ("--workload", "service", "--switch", "lan", "--node", "node2")
+    lab.data("vm", "create", "shop", "--memory", "8MiB", *service)
+
+    result = ps.run(r"Get-Counter '\Network Interface(*)\Bytes Total/sec' -cn node2")
+
+    assert codes(result) == ["CounterApiError"]
+    assert "network_demand" in result.errors[0]["message"]

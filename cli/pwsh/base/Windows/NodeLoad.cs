@@ -18,17 +18,18 @@ public sealed class NodeLoad(string node)
     }
 
     public double SentBytesPerS(string switchName) =>
-        vms.Where(vm => Names.Same(vm.Str("switch"), switchName)).Sum(vm => KnownOrZero(vm, "sent_bytes_per_s", setting: "network_demand"));
+        vms.Where(vm => Names.Same(vm.Str("switch"), switchName)).Sum(vm => KnownOrNaN(vm, "sent_bytes_per_s", setting: "network_demand"));
 
     public static double PercentOfNode(string node, double busyProcessors) =>
         Math.Min(100, 100 * busyProcessors / Personality.LogicalProcessors(node));
 
-    public static double BusyProcessors(JsonNode vm) => KnownOrZero(vm, "busy_processors", setting: "processor_demand");
+    public static double BusyProcessors(JsonNode vm) => KnownOrNaN(vm, "busy_processors", setting: "processor_demand");
 
-    static double KnownOrZero(JsonNode vm, string field, string setting)
+    /// <summary>An unknown load is NaN, so that every sum and share of it is unknown too.</summary>
+    static double KnownOrNaN(JsonNode vm, string field, string setting)
     {
-        if (vm[field] == null)
-            Gaps.Record(GapKind.Default, $"{setting} of {vm.Str("name")}", $"hvlab counts VM {vm.Str("name")} as idle: give it a {setting}.");
-        return vm.Double(field);
+        if (vm[field] != null) return vm.Double(field);
+        Gaps.Record(GapKind.Default, $"{setting} of {vm.Str("name")}", $"hvlab does not know the load of VM {vm.Str("name")}: give it a {setting}.");
+        return double.NaN;
     }
 }

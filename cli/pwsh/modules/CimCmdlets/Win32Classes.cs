@@ -46,10 +46,13 @@ static class Win32Classes
         return [counters];
     }
 
-    static IEnumerable<Instance> ProcessorCounters(string node) => new NodeLoad(node).Processors(prefix: "").Select(processor => new Instance
+    static IEnumerable<Instance> ProcessorCounters(string node) => new NodeLoad(node).Processors(prefix: "").Select(processor =>
     {
-        { "Name", processor.Name }, { "PercentProcessorTime", (ulong)Math.Round(processor.Percent) },
-        { "PercentIdleTime", 100 - (ulong)Math.Round(processor.Percent) },
+        var counters = new Instance { { "Name", processor.Name } };
+        if (double.IsNaN(processor.Percent)) return counters;
+        counters.Add("PercentProcessorTime", (ulong)Math.Round(processor.Percent));
+        counters.Add("PercentIdleTime", 100 - (ulong)Math.Round(processor.Percent));
+        return counters;
     });
 
     static IEnumerable<Instance> ComputerSystem(string node)
@@ -81,7 +84,8 @@ static class Win32Classes
             processor.Add("Manufacturer", vendor);
             processor.Add("MaxClockSpeed", NodeLoad.ProcessorMhz);
             processor.Add("CurrentClockSpeed", NodeLoad.ProcessorMhz);
-            processor.Add("LoadPercentage", (ushort)Math.Round(new NodeLoad(node).ProcessorPercent));
+            var percent = new NodeLoad(node).ProcessorPercent;
+            if (!double.IsNaN(percent)) processor.Add("LoadPercentage", (ushort)Math.Round(percent));
         }
         return [processor];
     }

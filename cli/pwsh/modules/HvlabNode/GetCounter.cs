@@ -55,7 +55,7 @@ sealed class Counters(string node)
         ("Hyper-V Dynamic Memory Balancer", "Available Memory", node => [("System Balancer", Math.Floor(node.FreeBytes / MiB))]),
         ("Hyper-V Dynamic Memory VM", "Physical Memory", node => node.Assigned(MiB)),
         ("Hyper-V Dynamic Memory VM", "Current Pressure", node => node.Started.Where(vm => vm.Bool("dynamic_memory"))
-            .Select(vm => (vm.Str("name"), Math.Round(100 * vm.Double("memory_demand_bytes") / vm.Double("memory_assigned_bytes"))))),
+            .Select(vm => (vm.Str("name"), Math.Round(100 * ((double?)vm["memory_demand_bytes"] ?? double.NaN) / vm.Double("memory_assigned_bytes"))))),
         ("Hyper-V VM Vid Partition", "Physical Pages Allocated", node => WithTotal(node.Assigned(PageBytes))),
         ("Cluster Resources", "Resources Controlled", node => node.Resources(_ => true)),
         ("Cluster Resources", "Resources Online", node => node.Resources(row => row.Str("state") == "Online")),
@@ -179,6 +179,9 @@ public sealed class GetCounterCommand : HvlabCmdlet
             from counter in Unmodelled.Select(Sets(part["set"].Value), one => one.Name, part["name"].Value, "CounterApiError", $"{part["set"]} counter")
             from one in Instances([.. counter.Read(reading)], instance)
             select new CounterSample($@"\\{node}{PathOf(counter.Set, one.Instance, counter.Name)}".ToLowerInvariant(), one.Instance?.ToLowerInvariant(), one.Value, DateTime.Now)];
+        if (samples.Find(sample => double.IsNaN(sample.CookedValue)) is { } unknown)
+            throw new HvlabException("CounterApiError", $"hvlab does not know {unknown.Path}, because a VM on {node} does not report its load: "
+                + "for processors and networks, give it a processor_demand or a network_demand", ErrorCategory.InvalidResult, path);
         return samples.Count > 0 ? samples : throw new HvlabException("CounterApiError", $"{node} has no data for '{path}'", ErrorCategory.InvalidResult, path);
     }
 }

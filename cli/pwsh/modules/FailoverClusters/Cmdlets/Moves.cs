@@ -90,8 +90,8 @@ public abstract class MoveClusterVirtualMachineRoleBody : MoveCmdlet
             WriteObject(new ClusterGroup(Connection, vm));
             return;
         }
-        WriteVerbose($"{Title(attempt)}: completed in {attempt.Double("total_s"):F2} s, "
-            + $"with a blackout of {attempt.Double("blackout_s") * 1000:F1} ms.");
+        WriteVerbose($"{Title(attempt)}: completed in {attempt.Double("total_s"):F2} s"
+            + (attempt["blackout_s"] == null ? "." : $", with a blackout of {attempt.Double("blackout_s") * 1000:F1} ms."));
         WriteObject(ClusterGroup.AfterMove(Connection, row));
     }
 
