@@ -1,5 +1,6 @@
 #!/bin/sh
-# Heartbeat, data exchange, readiness and time synchronization. See agent/vm/qemu/integration.py.
+# Heartbeat, data exchange, readiness, time synchronization and the freeze of file systems.
+# See agent/vm/qemu/integration.py.
 # It starts few processes, as each dirties memory that a migration must send.
 renice -n -20 -p $$
 echo -1000 >/proc/self/oom_score_adj
@@ -23,6 +24,29 @@ synchronize_time() {
     case $flag in *EN*) ;; *) hwclock -u -s ;; esac
 }
 
+# Writes all data to the disks, and holds back further writes. /run/frozen lists what to thaw.
+freeze_file_systems() {
+    sync # also for the disks that are used raw, or are mounted only in a container
+    file_systems=frozen seen=
+    while read -r device path _; do
+        case $device in /dev/vd*) ;; *) continue ;; esac
+        case "$seen " in *" $device "*) continue ;; esac
+        seen="$seen $device"
+        if fsfreeze --freeze "$(printf %b "$path")"; then
+            printf '%b\n' "$path" >>/run/frozen
+        else
+            file_systems=failed
+        fi
+    done </proc/mounts
+}
+
+thaw_file_systems() {
+    file_systems=thawed
+    [ -e /run/frozen ] || return
+    while IFS= read -r path; do fsfreeze --unfreeze "$path"; done </run/frozen
+    rm /run/frozen
+}
+
 # Moves the ports that listen from $closed to $open. The kernel lists its listeners first.
 find_listeners() {
     [ -e "$1" ] || return
@@ -40,13 +64,15 @@ find_listeners() {
     done <"$1"
 }
 
-# shellcheck disable=SC2154 # from /etc/requests
+report_format='hvlab-is1\t%s\t%.860s\t%s\t%s\nready\t%s\t%s\nports\t%s\t%s\n'
+report_format=$report_format'state\t%s\t%s\t%s\t%s\nfiles\t%s\t%s\n'
+
+# shellcheck disable=SC2154,SC2059 # from /etc/requests; the format is constant
 report() {
     beat=$((beat + 1))
     read_clock
-    printf 'hvlab-is1\t%s\t%.860s\t%s\t%s\nready\t%s\t%s\nports\t%s\t%s\nstate\t%s\t%s\t%s\t%s\n' \
-        $beat "$addresses" "$name" $beat "$ready" $beat "$open" $beat \
-        "$is_saving" "$applied" "$now_us" $beat >/dev/mem
+    printf "$report_format" $beat "$addresses" "$name" $beat "$ready" $beat "$open" $beat \
+        "$is_saving" "$applied" "$now_us" $beat "$file_systems" $beat >/dev/mem
 }
 
 # A guest is ready once one of its own ports listens, and all that listened before this boot.
@@ -69,7 +95,14 @@ for port in $built_in; do
 done
 
 beat=0 age=10 late_beats=0 ready=0 is_saving=0
+thaw_file_systems # if this script was killed, and has been restarted
+trap 'thaw_file_systems; exit' TERM
 while :; do
+    if ! is_flag_set gpe0C; then
+        thaw_file_systems
+    elif [ $file_systems = thawed ]; then
+        freeze_file_systems
+    fi
     serve_request
     if [ $age -ge 10 ]; then
         age=0 addresses=
@@ -94,7 +127,7 @@ while :; do
         await_restore
         [ $is_saving = 0 ] || continue
     fi
-    if has_request; then
+    if has_request || [ $file_systems != thawed ]; then
         interval=0.02 late_beats=0 age=0
     else
         if [ $ready = 1 ]; then interval=1; else interval=0.5; fi

@@ -152,6 +152,7 @@ class ErrorCode(enum.StrEnum):
     NO_NODES = "no-nodes", 409, LASTING
     NO_OTHER_NODE = "no-other-node", 409, LASTING
     NO_OTHER_OWNER = "no-other-owner", 409, LASTING, Win32.HOST_NODE_NOT_AVAILABLE
+    NO_PRODUCTION_CHECKPOINT = "no-production-checkpoint", 409, LASTING
     NO_QUORUM = "no-quorum", 503, LASTING, Win32.CLUSTER_NO_QUORUM
     NO_SHUTDOWN_SERVICE = "no-shutdown-service", 409, LASTING
     NO_SITES = "no-sites", 409, LASTING

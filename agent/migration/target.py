@@ -190,8 +190,8 @@ def step(
         case _, PagesDiscarded(_, pages, reason) if accepts_discards(state):
             if reason:
                 return _abort(state, discard_failure_message(reason), order, context)
-            reply = SendToPeer(order.attempt, DiscardReply(order.attempt, pages))
-            return Received(Missing(pages)), (reply,)
+            discarded = DiscardReply(order.attempt, pages)
+            return Received(Missing(pages)), (SendToPeer(order.attempt, discarded),)
         case ((Received() | OpeningDisks() | Prepared()), LatePagesArrived(_, pages)) if (
             awaits_late(state)
         ):

@@ -110,7 +110,8 @@ async def create(
 ) -> int:
     """Take a checkpoint of a VM's disks, configuration and memory.
 
-    A running guest is paused until its memory is written.
+    A running guest is paused until its memory is written. For a production checkpoint it flushes
+    its disks instead. With --no-memory it does neither, so they are as after a power cut.
     """
     body = {
         key: value for key, value in {"name": name, "memory": memory}.items() if value is not None

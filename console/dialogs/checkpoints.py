@@ -37,16 +37,20 @@ async def _run(page: Page, vm: str, method: str, tail: str, body: Data | None = 
 async def create(page: Page, vm: str) -> None:
     row = await page.api.vm(vm)
     has_memory = row["wish"] == "on" or row["saved"]
+    is_usual = has_memory and (row["saved"] or row["checkpoint_type"] == "Standard")
 
     async def submit() -> None:
-        await _run(page, vm, "POST", "", {"name": text_of(name) or None, "memory": memory.value})
+        # A production checkpoint is taken only if the request leaves the choice to the VM's type.
+        wanted = None if memory.value == is_usual else memory.value
+        await _run(page, vm, "POST", "", {"name": text_of(name) or None, "memory": wanted})
 
     with Dialog(page, f"Take a Checkpoint of {vm}", submit, "Take"):
         name = text_field("Name", "", "Empty for the VM's name and the time").props("autofocus")
-        is_wanted = row["saved"] or row["checkpoint_type"] == "Standard"
-        memory = check_field("Include its memory", has_memory and is_wanted)
+        memory = check_field("Include its memory", is_usual)
         memory.enabled = has_memory
         hint("A running guest is paused until the checkpoint is written.")
+        if is_usual:
+            hint("Without its memory, the disks are as after a power cut.")
 
 
 async def apply(page: Page, vm: str, id: str, name: str) -> None:

@@ -1,10 +1,11 @@
 """The changes that a node makes to a VM's checkpoints."""
 
 import enum
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
 from protocol.checkpoints.tree import Checkpoint, Tree
-from protocol.names import Epoch
+from protocol.names import Epoch, SavedState
+from protocol.revisions import added_in
 
 PREPARATION = 0
 """The attempt in which an apply only builds its files, while the guest still runs."""
@@ -13,6 +14,14 @@ FIRST_ATTEMPT = 1
 """The only attempt that may commit. A later one finishes the job, or removes what it has built."""
 
 CANCELLED = "it was cancelled"
+
+
+def describe_no_production(cause: str) -> str:
+    """Return why a production checkpoint is refused, and the remedy."""
+    return (
+        f"its type is ProductionOnly, but {cause}: correct that, or set the checkpoint type to "
+        "Production, which then takes a standard checkpoint"
+    )
 
 
 class JobKind(enum.Enum):
@@ -31,6 +40,9 @@ class Job:
 
     `checkpoint` is the subject as it is wanted: the new one, or one with its new name. A deletion
     takes all of `ids`, and an export writes to `folder`.
+
+    With `freezes`, the guest first freezes its file systems. If it cannot, the checkpoint gets the
+    memory `fallback`. Without that, the job fails.
     """
 
     number: int
@@ -39,6 +51,8 @@ class Job:
     checkpoint: Checkpoint | None = None
     ids: tuple[int, ...] = ()
     folder: str = ""
+    freezes: bool = field(default=False, metadata=added_in(8))
+    fallback: SavedState | None = field(default=None, metadata=added_in(8))
 
     @property
     def subject(self) -> Checkpoint:
@@ -48,6 +62,11 @@ class Job:
     @property
     def subject_id(self) -> int:
         return 0 if self.checkpoint is None else self.checkpoint.id
+
+    def as_standard(self) -> "Job":
+        """Return the job that takes the guest's memory, instead of freezing its file systems."""
+        checkpoint = replace(self.subject, spec=replace(self.subject.spec, saved=self.fallback))
+        return replace(self, checkpoint=checkpoint, freezes=False, fallback=None)
 
     def change(self, tree: Tree, epoch: Epoch) -> Tree:
         """Return `tree`, which must be at the revision `base`, with the job committed."""

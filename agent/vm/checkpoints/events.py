@@ -15,6 +15,28 @@ class ChangeCheckpoints:
 
 
 @dataclass(frozen=True, slots=True)
+class FreezeFileSystems:
+    """Ask the running guest. Always completes with `FreezeEnded`, after which it must be thawed."""
+
+    vm: VmName
+
+
+@dataclass(frozen=True, slots=True)
+class ThawFileSystems:
+    """Withdraw the request to freeze. The guest thaws as soon as it runs."""
+
+    vm: VmName
+
+
+@dataclass(frozen=True, slots=True)
+class FreezeEnded:
+    """`problem` says why the guest's file systems are not frozen; empty if they are."""
+
+    vm: VmName
+    problem: str = ""
+
+
+@dataclass(frozen=True, slots=True)
 class StopMerging:
     """Interrupt the merge of the VM's job. A later job continues it."""
 
@@ -47,4 +69,11 @@ class CheckpointsChanged:
     is_unchanged: bool = False
 
 
-CheckpointAction = ChangeCheckpoints | StopMerging | CancelChange | RemoveCheckpointMemory
+CheckpointAction = (
+    ChangeCheckpoints
+    | FreezeFileSystems
+    | ThawFileSystems
+    | StopMerging
+    | CancelChange
+    | RemoveCheckpointMemory
+)

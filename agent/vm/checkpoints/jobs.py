@@ -4,20 +4,25 @@ Orders are idempotent: a repeat replays the result. One that cannot run yet is i
 coordinator repeats it or gives the job to another node.
 """
 
-from agent.actions import SetHolds
+from dataclasses import replace
+
+from agent.actions import Log, SetHolds
 from agent.events import GuestIoDrained, GuestPaused, PauseFailed
 from agent.storage.reports import NO_HEADER, Report
 from agent.vm.checkpoints.events import (
     CancelChange,
     ChangeCheckpoints,
     CheckpointsChanged,
+    FreezeEnded,
+    FreezeFileSystems,
     RemoveCheckpointMemory,
     StopMerging,
+    ThawFileSystems,
 )
 from agent.vm.holds import with_hold, without_hold
 from agent.vm.registry import Outcome, Phase, VmRecord, VmRegistry
 from agent.vm.save_events import SavePhase
-from protocol.checkpoints.jobs import FIRST_ATTEMPT, JobKind
+from protocol.checkpoints.jobs import FIRST_ATTEMPT, JobKind, describe_no_production
 from protocol.messages.checkpoints import CheckpointJobEnded, DropCheckpoints, RunCheckpointJob
 from protocol.names import Hold, VmName
 
@@ -38,6 +43,7 @@ class CheckpointJobs:
 
     def __init__(self, vms: VmRegistry) -> None:
         self._vms = vms
+        self._freezing: dict[VmName, RunCheckpointJob] = {}
         self._pausing: dict[VmName, RunCheckpointJob] = {}
         self._running: dict[VmName, RunCheckpointJob] = {}
         self._next: dict[VmName, RunCheckpointJob] = {}
@@ -52,8 +58,9 @@ class CheckpointJobs:
         ended, running = self._ended.get(order.vm), self._running.get(order.vm)
         if ended is not None and ended[0] == _key(order):
             return [ended[1]]
-        if order.vm in self._pausing and _key(self._pausing[order.vm]) == _key(order):
-            self._pausing[order.vm] = order  # it may have been cancelled
+        for waiting in (self._freezing, self._pausing):
+            if order.vm in waiting and _key(waiting[order.vm]) == _key(order):
+                waiting[order.vm] = replace(waiting[order.vm], is_cancelled=order.is_cancelled)
         if running is None:
             return [] if is_migrating else self._begin(order)
         if _key(running) != _key(order):
@@ -74,17 +81,41 @@ class CheckpointJobs:
         record = self._record(order)
         if record is None or record.saving or record.move or record.spec.saved:
             return []
-        if _pauses(order) and Hold.FAULT in record.holds:
-            return self._end(order, self._refusal(order, "its disk is not responding"))
+        if order.vm in self._freezing:  # an earlier guest of this name, whose answer is still due
+            return []
         record.saving = SavePhase.CHECKPOINT
         if not _pauses(order):
             return self._run(order)
+        if not order.job.freezes or Hold.FAULT in record.holds:
+            return self._pause(order, record)
+        self._freezing[order.vm] = order
+        return [FreezeFileSystems(order.vm)]
+
+    def on_freeze_ended(self, event: FreezeEnded) -> Outcome:
+        """Go on with a production checkpoint. If the guest cannot give one, do as Hyper-V does."""
+        order = self._freezing.pop(event.vm)
+        record = self._record(order)
+        if record is None:
+            return []
+        if not event.problem:
+            return self._pause(order, record)
+        if order.job.fallback is None:
+            return self._fail(order, describe_no_production(event.problem))
+        log = Log("warning", f"Taking a standard checkpoint, because {event.problem}.", order.vm)
+        standard = replace(order, job=order.job.as_standard())
+        return [log, ThawFileSystems(order.vm), *self._pause(standard, record)]
+
+    def _pause(self, order: RunCheckpointJob, record: VmRecord) -> Outcome:
+        if Hold.FAULT in record.holds:
+            return self._fail(order, "its disk is not responding")
         self._pausing[order.vm] = order
         record.holds = with_hold(record.holds, Hold.OPERATOR)
         return [SetHolds(record.vm, record.epoch, record.holds)]
 
-    def _refusal(self, order: RunCheckpointJob, reason: str) -> CheckpointsChanged:
-        return CheckpointsChanged(order.vm, order.tree, reason, is_unchanged=True)
+    def _fail(self, order: RunCheckpointJob, reason: str) -> Outcome:
+        """End a job that has not touched any file."""
+        refusal = CheckpointsChanged(order.vm, order.tree, reason, is_unchanged=True)
+        return [*self._release(order), *self._end(order, refusal)]
 
     def _run(self, order: RunCheckpointJob) -> Outcome:
         self._running[order.vm] = order
@@ -98,7 +129,7 @@ class CheckpointJobs:
         if order is None or self._record(order) is None:
             return []
         if isinstance(event, PauseFailed):
-            return [*self._release(order), *self._end(order, self._refusal(order, event.reason))]
+            return self._fail(order, event.reason)
         return self._run(order)
 
     def on_changed(self, event: CheckpointsChanged) -> Outcome:
@@ -112,10 +143,11 @@ class CheckpointJobs:
         if record is None:
             return []
         record.saving = None
-        if not _pauses(order):
-            return []
+        thaw: Outcome = [ThawFileSystems(order.vm)] if order.job.freezes else []
+        if not _pauses(order) or Hold.OPERATOR not in record.holds:
+            return thaw
         record.holds = without_hold(record.holds, Hold.OPERATOR)
-        return [SetHolds(record.vm, record.epoch, record.holds)]
+        return [*thaw, SetHolds(record.vm, record.epoch, record.holds)]
 
     def _end(self, order: RunCheckpointJob, event: CheckpointsChanged) -> Outcome:
         report = CheckpointJobEnded(

@@ -30,6 +30,7 @@ control block, one per VM, native byte order
        184  requests   worker   1: the guest follows the lab's requests, or may once it has booted
        192  revision   worker   the revision of those requests that is in force
        200  clock      worker   the guest's time minus the host's at its last request, signed µs
+       208  freeze     agent    1: the guest is to keep its file systems frozen
        248  applied    worker   the value of `spec` that it has applied
        256  span log   worker   the newest 32 spans: start and end in ns, the holds that ended it
       1024  reason     worker   exit reason: a length word, then UTF-8
@@ -70,6 +71,7 @@ _FROZEN = 22
 _TAKES_REQUESTS = 23
 _APPLIED_REVISION = 24
 _CLOCK_OFFSET = 25
+_FREEZE = 26
 _SPAN_LOG = 32
 _SPAN_WORDS = 3
 _SPAN_BEGAN, _SPAN_ENDED, _SPAN_HOLDS = range(_SPAN_WORDS)
@@ -203,6 +205,9 @@ class ControlBlock(_SharedPage):
     def press_power_button(self) -> None:
         self._words[_PRESSES] += 1
 
+    def request_freeze(self, is_requested: bool) -> None:
+        self._words[_FREEZE] = is_requested
+
     def set_boot(self, is_boot: bool) -> None:
         self._words[_BOOT] = is_boot
 
@@ -333,6 +338,10 @@ class ControlBlock(_SharedPage):
     @property
     def power_button_presses(self) -> int:
         return self._words[_PRESSES]
+
+    @property
+    def is_freeze_requested(self) -> bool:
+        return bool(self._words[_FREEZE])
 
     @property
     def is_load_requested(self) -> bool:

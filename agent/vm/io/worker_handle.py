@@ -226,6 +226,10 @@ class VmWorker:
         self._control.press_power_button()
         self.wake()
 
+    def request_freeze(self, is_requested: bool) -> None:
+        """Ask a Linux guest to keep its file systems frozen, or let it thaw them."""
+        self._control.request_freeze(is_requested)
+
     def wake(self) -> None:
         """Make the worker recheck its command and the lease immediately."""
         if self._exit_reason is None:

@@ -1,24 +1,26 @@
 """The host's side of a Linux guest's integration services.
 
-Once a second, `/etc/integration` of the built-in image writes four lines to the start of its RAM:
+Once a second, `/etc/integration` of the built-in image writes five lines to the start of its RAM:
 
 ```text
 hvlab-is1 <tab> beat <tab> addresses <tab> host name <tab> beat <newline>
 ready <tab> 1 once it is ready, else 0 <tab> beat <newline>
 ports <tab> those that listen now <tab> beat <newline>
 state <tab> 1 before a restore <tab> its last request <tab> its time in µs <tab> beat <newline>
+files <tab> thawed, frozen or failed <tab> beat <newline>
 ```
 
 A guest is ready once a declared port listens, if it has any, and all that listened before its boot.
 
 A guest that booted before 0.7.0 writes only the first, and agents of that time read only that.
 One of 0.7.0 writes two, and is ready once all of its ports listen. One of 0.8.0 writes three, and
-never takes a port off its list.
+never takes a port off its list. One of 0.9.0 writes four, and cannot freeze its file systems.
 
 Linux does not use that page, and the firmware overwrites it at each boot. The line is saved and
 migrated with the memory, and needs no device, so the guest's device state does not depend on it.
 """
 
+import enum
 import ipaddress
 import re
 from dataclasses import dataclass, replace
@@ -34,6 +36,7 @@ _LINE = re.compile(re.escape(_MAGIC) + rb"(\d+)\t([^\t]*)\t([^\n]{0,64})\t\1\n")
 _READY_LINE = re.compile(_LINE.pattern + rb"ready\t([01])\t\1\n")
 _PORTS_LINE = re.compile(_READY_LINE.pattern + rb"ports\t((?: \d{1,5})*)\t\1\n")
 _STATE_LINE = re.compile(_PORTS_LINE.pattern + rb"state\t([01])\t([-\d ]*)\t(\d{1,19})\t\1\n")
+_FILES_LINE = re.compile(_STATE_LINE.pattern + rb"files\t(thawed|frozen|failed)\t\1\n")
 _SAMPLE_MAX_S = 2.0
 """A longer time between samples is cut to this: the whole node may have stood still."""
 
@@ -114,8 +117,31 @@ def read_acknowledgement(lines: bytes) -> Acknowledgement | None:
     )
 
 
-def flags_command(*, syncs_time: bool, has_request: bool, expects_restore: bool) -> str:
-    """Return the monitor command that sets the guest's three flags.
+class FileSystems(enum.Enum):
+    """The guest's answer to the flag that asks it to freeze its file systems."""
+
+    THAWED = "thawed"
+    FROZEN = "frozen"
+    FAILED = "failed"
+    UNSUPPORTED = "unsupported"
+
+
+def has_reported(lines: bytes) -> bool:
+    return lines.startswith(_MAGIC)
+
+
+def read_file_systems(lines: bytes) -> FileSystems | None:
+    """Return None if the guest has not reported, or is just writing its report."""
+    if match := _FILES_LINE.match(lines):
+        return FileSystems(match[9].decode())
+    is_older = _LINE.match(lines) and b"\nfiles\t" not in lines
+    return FileSystems.UNSUPPORTED if is_older else None
+
+
+def flags_command(
+    *, syncs_time: bool, has_request: bool, expects_restore: bool, freezes_files: bool
+) -> str:
+    """Return the monitor command that sets the guest's four flags.
 
     They are the enable bits of ACPI's last general-purpose events, which never occur, and
     which Linux shows in sysfs. That needs no new device, which would not fit a saved guest. A boot
@@ -125,6 +151,7 @@ def flags_command(*, syncs_time: bool, has_request: bool, expects_restore: bool)
         (0 if syncs_time else 0x80)
         | (0x40 if has_request else 0)
         | (0x20 if expects_restore else 0)
+        | (0x10 if freezes_files else 0)
     )
     return f"o /b 0xafe3 {flags}"
 

@@ -292,14 +292,12 @@ def _adapter(request: Request, row: Vm, of_vm: Data) -> Iterator[Line]:
 def _checkpoint(request: Request, state: ClusterState, row: Vm, vm: Data) -> Iterator[Line]:
     name, new = row["name"], request["name"]
     if len(request.segments) == 3:
-        has_memory = row["wish"] == "on" or row["saved"]
-        usual = has_memory and (row["saved"] or row["checkpoint_type"] == "Standard")
         is_wanted = request["memory"]
         yield ps("Checkpoint-VM", **vm, SnapshotName=new)
-        if is_wanted != usual:
-            does = "includes" if usual else "leaves out"
+        if is_wanted is not None:
+            does = "leaves out" if is_wanted else "includes"
             yield ps_remark(f"It follows the VM's checkpoint type, and so {does} the memory.")
-        yield sh("checkpoint create", name, new, memory=is_wanted, no_memory=not is_wanted)
+        yield sh("checkpoint create", name, new, memory=is_wanted, no_memory=is_wanted is False)
         return
     id, *action = request.segments[3:]
     tree = state.details.get(path("vms", name, "checkpoints")) or {"checkpoints": ()}

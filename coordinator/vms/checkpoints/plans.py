@@ -23,7 +23,7 @@ from coordinator.vms import vm_checks
 from coordinator.vms.checkpoints import configuration, workers
 from coordinator.vms.checkpoints.endings import with_tree
 from coordinator.vms.program_changes import check_held_programs
-from protocol.checkpoints.jobs import PREPARATION, Job, JobKind
+from protocol.checkpoints.jobs import PREPARATION, Job, JobKind, describe_no_production
 from protocol.checkpoints.tree import CHECKPOINTS_MAX, Checkpoint
 from protocol.error_codes import ErrorCode
 from protocol.names import NodeName, SavedState, VmName
@@ -191,17 +191,30 @@ class CreateCheckpointPlan(_CheckpointPlan[CreateCheckpoint]):
     def job(self, state: CoreState, vm: VmRow, blank: Job) -> Job | Declined:
         if refusal := self._check(vm) or check_held_programs(vm):
             return refusal
-        saved, memory = vm.spec.saved, self.body.memory
-        if vm.live and (vm.settings.checkpoint_type == "Standard" if memory is None else memory):
+        memory = self.body.memory
+        checkpoint_type = vm.settings.checkpoint_type
+        is_production = vm.live and memory is None and checkpoint_type != "Standard"
+        if is_production and (obstacle := _production_obstacle(vm)):
+            if checkpoint_type == "ProductionOnly":
+                reason = describe_no_production(obstacle)
+                message = f"A checkpoint of VM {vm.name} cannot be taken: {reason}."
+                return Declined(ErrorCode.NO_PRODUCTION_CHECKPOINT, message)
+            is_production = False
+        saved = vm.spec.saved
+        new_memory = SavedState(vm.epoch, NodeName("") if vm.spec.home else vm.owner)
+        if vm.live and memory is not False and not is_production:
             if refusal := _check_room_for_memory(state, vm):
                 return refusal
-            saved = SavedState(vm.epoch, NodeName("") if vm.spec.home else vm.owner)
+            saved = new_memory
         now = datetime.fromtimestamp(state.wall, UTC)
         date = f"{now.month}/{now.day}/{now.year} - {now.hour % 12 or 12}:{now:%M:%S %p}"
         name = self.body.name or f"{vm.name[:64]} - ({date})"
         spec = configuration.held_spec(vm.spec, None if memory is False else saved)
         new = Checkpoint(blank.number, name, state.wall, spec, configuration.held_settings(vm))
         job = replace(blank, kind=JobKind.CREATE, checkpoint=new)
+        if is_production and vm.spec.guest is not None:  # a synthetic guest caches no writes
+            fallback = new_memory if checkpoint_type == "Production" else None
+            job = replace(job, freezes=True, fallback=fallback)
         return _check_depth(vm, job) or job
 
     def _check(self, vm: VmRow) -> Declined | None:
@@ -221,6 +234,17 @@ class CreateCheckpointPlan(_CheckpointPlan[CreateCheckpoint]):
             message = f"VM {vm.name} is off, so it has no memory: start it, or leave memory out."
             return Declined(ErrorCode.VM_OFF, message)
         return None
+
+
+def _production_obstacle(vm: VmRow) -> str:
+    """Say why the running guest cannot be asked to flush its disks. Its node may find more."""
+    if not vm.settings.backup_service:
+        return "the VM's backup integration service is off"
+    if vm.paused:
+        return "the VM is paused"
+    if vm.spec.guest is not None and not vm.spec.guest.has_services:
+        return "only the built-in Linux has the backup integration service"
+    return ""
 
 
 def _check_room_for_memory(state: CoreState, vm: VmRow) -> Declined | None:

@@ -13,9 +13,13 @@ from agent.vm.checkpoints.events import (
     ChangeCheckpoints,
     CheckpointAction,
     CheckpointsChanged,
+    FreezeEnded,
+    FreezeFileSystems,
     RemoveCheckpointMemory,
     StopMerging,
+    ThawFileSystems,
 )
+from agent.vm.checkpoints.io.freeze import freeze, thaw
 from agent.vm.checkpoints.io.job import ERRORS, CheckpointJob, Guest
 from agent.vm.export_events import CopyFiles
 from agent.vm.io.export import CopyJob
@@ -50,6 +54,10 @@ class CheckpointRunner:
                 task = self._spawn(self._run(order, vm))
                 if vm is not None:
                     vm.use(task)  # the VM's stop is not reported while its files may change
+            case FreezeFileSystems(name):
+                self._spawn(self._freeze(name, self._vms.get(name)))
+            case ThawFileSystems(name):
+                thaw(self._vms.get(name))
             case StopMerging(name) if name in self._unwanted:
                 self._unwanted[name].set()
             case CancelChange(name) if name in self._unwanted:
@@ -62,6 +70,9 @@ class CheckpointRunner:
         self._cancelled.update(self._unwanted)
         for event in self._unwanted.values():
             event.set()
+
+    async def _freeze(self, name: VmName, vm: VmInstance | None) -> None:
+        self._feed(FreezeEnded(name, await freeze(vm)))
 
     async def _run(self, order: RunCheckpointJob, vm: VmInstance | None) -> None:
         try:

@@ -143,12 +143,14 @@ class GuestServices(Device):
 
     def _send_flags(self, now_s: float) -> None:
         expects_restore = self._requests.expects_restore
+        freezes_files = self._control.is_freeze_requested
         flags = flags_command(
             syncs_time=self._syncs_time,
             has_request=self._is_pending,
             expects_restore=expects_restore,
+            freezes_files=freezes_files,
         )
-        is_any_set = self._is_pending or expects_restore or not self._syncs_time
+        is_any_set = self._is_pending or expects_restore or freezes_files or not self._syncs_time
         is_due = is_any_set and now_s - self._flags_s >= FLAGS_INTERVAL_S
         if (flags != self._flags or is_due) and self._flags_request.is_answered:
             self._flags = flags

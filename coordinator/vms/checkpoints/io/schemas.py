@@ -21,7 +21,9 @@ NAME_DESCRIPTION = f"1 to {NAME_CHARS_MAX} printable characters, such as before 
 class CreateCheckpointBody(Body):
     name: CheckpointName | None = Field(None, description=NAME_DESCRIPTION)
     memory: bool | None = Field(
-        None, description="true or false (default: as the VM's checkpoint type says)"
+        None,
+        description="true or false (default: as the VM's checkpoint type says). With false, the "
+        "disks of a running guest are as after a power cut",
     )
 
 

@@ -11,14 +11,17 @@ from agent.vm.checkpoints.events import (
     CancelChange,
     ChangeCheckpoints,
     CheckpointsChanged,
+    FreezeEnded,
+    FreezeFileSystems,
     StopMerging,
+    ThawFileSystems,
 )
 from agent.vm.checkpoints.jobs import CheckpointJobs
 from agent.vm.registry import VmRegistry
 from protocol.checkpoints.jobs import Job, JobKind
-from protocol.checkpoints.tree import Tree
+from protocol.checkpoints.tree import Checkpoint, Tree
 from protocol.messages import RunCheckpointJob, SaveVm
-from protocol.names import Fill, Hold, VmSpec, Workload
+from protocol.names import Fill, Hold, SavedState, VmSpec, Workload
 
 SPEC = VmSpec(4096, Workload("idle"), Fill.ZERO, 1)
 HEAD = "lab", 1, "a-1", "vm", 1
@@ -91,3 +94,53 @@ def test_cancellation_reaches_a_job_that_is_pausing_or_running(vms):
     assert jobs.on_order(cancelled, False) == []
     assert jobs.on_pause(GuestPaused("vm", 5, 0.0)) == [ChangeCheckpoints(cancelled)]
     assert jobs.on_order(cancelled, False) == [CancelChange("vm")]
+
+
+FREEZING = Job(7, JobKind.CREATE, 0, Checkpoint(7, "one", 0.0, SPEC), freezes=True)
+PRODUCTION_ONLY = replace(CREATE, job=FREEZING)
+PRODUCTION = replace(CREATE, job=replace(FREEZING, fallback=SavedState(1)))
+PAUSE, RESUME = SetHolds("vm", 1, Hold.OPERATOR), SetHolds("vm", 1, Hold.NONE)
+THAW = ThawFileSystems("vm")
+
+
+@pytest.mark.parametrize("result", [DONE, CheckpointsChanged("vm", None, "no space")])
+def test_guest_is_paused_only_once_frozen_and_is_thawed_afterwards(vms, result):
+    jobs = CheckpointJobs(vms)
+
+    assert jobs.on_order(PRODUCTION, False) == [FreezeFileSystems("vm")]
+    assert jobs.on_order(PRODUCTION, False) == []
+    assert jobs.on_pause(GuestPaused("vm", 5, 0.0)) == []
+    assert jobs.on_freeze_ended(FreezeEnded("vm")) == [PAUSE]
+    assert jobs.on_pause(GuestPaused("vm", 5, 0.0)) == [ChangeCheckpoints(PRODUCTION)]
+    assert jobs.on_changed(result)[:2] == [THAW, RESUME]
+
+
+def test_guest_that_cannot_be_paused_is_thawed(vms):
+    jobs = CheckpointJobs(vms)
+    jobs.on_order(PRODUCTION, False)
+    jobs.on_freeze_ended(FreezeEnded("vm"))
+
+    assert jobs.on_pause(PauseFailed("vm", "QEMU refused"))[:2] == [THAW, RESUME]
+
+
+def test_production_takes_the_memory_of_a_guest_that_cannot_freeze(vms):
+    jobs = CheckpointJobs(vms)
+    jobs.on_order(PRODUCTION, False)
+
+    assert jobs.on_freeze_ended(FreezeEnded("vm", "it has not booted"))[1:] == [THAW, PAUSE]
+    jobs.on_order(PRODUCTION, False)
+    (change,) = jobs.on_pause(GuestPaused("vm", 5, 0.0))
+
+    assert change.order.job.subject.spec.saved == SavedState(1)
+
+
+def test_production_only_fails_for_a_guest_that_cannot_freeze(vms):
+    jobs = CheckpointJobs(vms)
+    jobs.on_order(PRODUCTION_ONLY, False)
+
+    thaw, report = jobs.on_freeze_ended(FreezeEnded("vm", "it has not booted"))
+
+    assert thaw == THAW
+    assert "it has not booted" in report.reason
+    assert report.is_unchanged
+    assert vms.vms["vm"].saving is None

@@ -2,7 +2,12 @@
 
 import pytest
 
-from agent.vm.qemu.integration import LOST_AFTER_S, IntegrationMonitor
+from agent.vm.qemu.integration import (
+    LOST_AFTER_S,
+    FileSystems,
+    IntegrationMonitor,
+    read_file_systems,
+)
 from protocol.messages.power import NO_CONTACT, GuestHeartbeat, GuestReport
 
 
@@ -87,3 +92,21 @@ def test_ports_count_only_with_the_current_beat(rest, ports):
     lines = b"hvlab-is1\t7\t\tweb\t7\nready\t1\t7\n" + rest
 
     assert IntegrationMonitor().sample(lines, 0, 0, 0).ports == ports
+
+
+FOUR_LINES = b"hvlab-is1\t7\t\tweb\t7\nready\t1\t7\nports\t 22\t7\nstate\t0\t\t5\t7\n"
+
+
+@pytest.mark.parametrize(
+    ("lines", "expected"),
+    [
+        (FOUR_LINES + b"files\tfrozen\t7\n", FileSystems.FROZEN),
+        (FOUR_LINES + b"files\tfrozen\t6\n", None),
+        (FOUR_LINES, FileSystems.UNSUPPORTED),
+        (b"hvlab-is1\t7\t\tweb\t7\n", FileSystems.UNSUPPORTED),
+        (bytes(100), None),
+    ],
+    ids=["whole", "torn", "of-0.9.0", "before-0.7.0", "booting"],
+)
+def test_state_of_the_file_systems_is_read_only_from_a_whole_report(lines, expected):
+    assert read_file_systems(lines) is expected

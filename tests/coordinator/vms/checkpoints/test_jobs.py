@@ -9,16 +9,21 @@ from coordinator.storage.vm.vhds import AddVmDisk, RemoveVmDisk
 from coordinator.store.rows import VmRow
 from coordinator.vms.adapters import RemoveAdapter
 from coordinator.vms.checkpoints.endings import RETRY_S
-from coordinator.vms.checkpoints.plans import ApplyCheckpoint, CreateCheckpoint, DeleteCheckpoints
+from coordinator.vms.checkpoints.plans import (
+    ApplyCheckpoint,
+    CreateCheckpoint,
+    CreateCheckpointPlan,
+    DeleteCheckpoints,
+)
 from coordinator.vms.create_request import CreateVm
 from coordinator.vms.lifecycle import DeleteVm, StartVm, StopVm
 from coordinator.vms.reconfigure import SetVm
 from coordinator.vms.saving import SaveVm
-from protocol.checkpoints.jobs import PREPARATION, JobKind
+from protocol.checkpoints.jobs import PREPARATION, Job, JobKind
 from protocol.checkpoints.tree import CHECKPOINTS_MAX, Tree
 from protocol.messages import DropCheckpoints
 from protocol.messages import StartVm as StartOrder
-from protocol.names import SavedState
+from protocol.names import LinuxGuest, SavedState
 from tests.coordinator.builders import MIB, spec
 from tests.coordinator.storage.clusters import DETECTED_S, SQL
 from tests.coordinator.vms.checkpoints.nodes import Nodes
@@ -56,6 +61,41 @@ def test_checkpoint_type_decides_on_memory_or_refuses(cluster):
 
     assert cluster.tree.checkpoints[1].spec.saved is None
     assert cluster.refusal(CreateCheckpoint(SQL)) == "checkpoints-disabled"
+
+
+def as_guest(cluster, checkpoint_type, guest=None, paused=False, **settings):
+    """Return the job that a request would open for this variant of the VM, or its refusal."""
+    vm = cluster.vm
+    settings = replace(vm.settings, checkpoint_type=checkpoint_type, **settings)
+    vm = replace(vm, spec=replace(vm.spec, guest=guest), paused=paused, settings=settings)
+    plan = CreateCheckpointPlan(1, CreateCheckpoint(SQL))
+    return plan.job(
+        cluster.world.core.snapshot().state, vm, Job(9, JobKind.MERGE, vm.checkpoints.tree.revision)
+    )
+
+
+def test_production_checkpoint_freezes_the_built_in_linux(cluster):
+    production = as_guest(cluster, "Production", LinuxGuest())
+    only = as_guest(cluster, "ProductionOnly", LinuxGuest())
+
+    assert production.freezes
+    assert production.subject.spec.saved is None
+    assert production.fallback == SavedState(1)
+    assert only.freezes
+    assert only.fallback is None
+    assert not as_guest(cluster, "Standard", LinuxGuest()).freezes
+
+
+@pytest.mark.parametrize(
+    "obstacle",
+    [{"paused": True}, {"backup_service": False}, {"guest": LinuxGuest(initrd="/own.img")}],
+)
+def test_guest_that_cannot_flush_gets_a_standard_checkpoint_or_none(cluster, obstacle):
+    standard = as_guest(cluster, "Production", **obstacle)
+
+    assert standard.subject.spec.saved == SavedState(1)
+    assert not standard.freezes
+    assert as_guest(cluster, "ProductionOnly", **obstacle).code == "no-production-checkpoint"
 
 
 def test_apply_stops_the_vm_first_and_resumes_it_on_its_node(cluster):
