@@ -6,6 +6,7 @@ from ipaddress import ip_interface
 import pytest
 
 from lab.common.polling import until
+from linux_image.io.cache import require_image
 from tests.live.cli import WITHIN_S, Cli
 from tests.support.needs import needs_linux_guest, needs_program
 from tests.support.pwsh import PowerShell, needs_pwsh
@@ -125,6 +126,21 @@ def test_restart_vm_waits_for_address_and_stop_vm_shuts_guest_down(lab, tmp_path
         stopped = ps.run(f"{vm} | Stop-VM -Passthru | % State")
 
     assert (stopped.output, stopped.warnings, stopped.errors) == (["Off"], [], [])
+
+
+@needs_pwsh
+def test_stop_vm_cuts_the_power_of_a_guest_without_services_only_with_force(lab, tmp_path):
+    options = ("--guest", "linux", "--memory", "128MiB", "--initrd", str(require_image().initrd))
+    node = lab.data("vm", "create", "own", *options)["node"]
+
+    with PowerShell(lab.api, drives=tmp_path, environ=lab.env) as ps:
+        (refusal,) = ps.run(f"Stop-VM own -ComputerName {node}").errors
+        state = lab.data("vm", "show", "own")["power_state"]
+        forced = ps.run(f"Stop-VM own -ComputerName {node} -Force -Passthru | % State")
+
+    assert refusal["code"] == "no-shutdown-service"
+    assert state == "Running"
+    assert forced.output == ["Off"]
 
 
 def test_guest_that_is_still_booting_shuts_down_once_it_can(lab):

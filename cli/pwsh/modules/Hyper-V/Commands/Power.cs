@@ -31,12 +31,12 @@ static class Power
         else operation.WarnOfGap("Stop-VM", $"{message} Without -Force, Windows may leave it running.");
     }
 
-    /// <summary>Returns false if the guest cannot be asked, and is to be turned off instead.</summary>
+    /// <summary>Returns false if the guest cannot be asked, and -Force allows turning it off instead.</summary>
     static bool AskToShutDown(Operation operation, VirtualMachine vm, bool force)
     {
         var body = Personality.IsStrict ? new { timeout_s = WindowsShutdownTimeoutS } : null;
         try { Request(vm, "shut-down", "vm-off", body); }
-        catch (HvlabException error) when (error.Code is "no-shutdown-service" or "vm-pending" || force && error.Code is "vm-paused" or "shutdown-disabled")
+        catch (HvlabException error) when (force && error.Code is "no-shutdown-service" or "shutdown-disabled" or "vm-paused" or "vm-pending")
         {
             operation.Warn($"VM {vm.Name} cannot be asked to shut down, so it is turned off.");
             return false;
