@@ -72,11 +72,8 @@ def _with_stop_action(state: CoreState, vm: VmRow) -> VmRow | None:
     if vm.clustered or not vm.on or vm.saves is not None or vm.attempt is not None:
         return None
     action = vm.settings.stop_action
-    if action == "Default":
-        is_strict = state.cache.cluster is not None and state.cache.cluster.strict
-        return replace(vm, saves=True) if is_strict else None
     shutdown_s = SHUTDOWN_TIMEOUT_S if action == "ShutDown" else 0.0
-    return replace(vm, saves=action == "Save", shutdown_s=shutdown_s)
+    return replace(vm, saves=action in ("Default", "Save"), shutdown_s=shutdown_s)
 
 
 def _live_vms(state: CoreState, node: NodeName) -> list[VmRow]:

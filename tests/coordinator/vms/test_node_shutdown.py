@@ -109,8 +109,9 @@ def test_vms_that_are_not_clustered_follow_their_stop_action(personality, shutdo
     assert {world.vm(name)["state"] for name in ("saved", "default", "off", "down")} == {"Online"}
 
 
-def test_default_stop_action_saves_a_vm_without_files_in_a_strict_lab():
-    world, _, _ = shared(strict=True)
+@pytest.mark.parametrize("strict", [False, True])
+def test_default_stop_action_saves_a_vm_without_files(strict):
+    world, _, _ = shared(strict=strict)
     add_unclustered(world, "own", "Default", local=True)
 
     accepted(world, ShutDownNode("a"), 10)
