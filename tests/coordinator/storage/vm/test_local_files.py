@@ -259,6 +259,7 @@ def test_mutant_that_commits_an_abandoned_copy_is_caught(cluster):
         (migrate("a"), "same-node"),
         (migrate("b", "c:/VMs"), "local-storage"),
         (migrate(options=(("encrypted", True),)), "bad-travel"),
+        (migrate(options=(("rate_bytes_per_s", 10**7),)), "bad-travel"),
         (MoveVmStorage("web", "b:/VMs"), "local-storage"),
         (MoveVmStorage("web", r"C:\vms\web"), "same-volume"),
     ],
