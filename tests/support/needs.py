@@ -15,6 +15,8 @@ needs_kernel_tracking = pytest.mark.skipif(
     _TRACKING_PROBLEM is not None,
     reason=f"no kernel dirty page tracking (PAGEMAP_SCAN, Linux 6.7): {_TRACKING_PROBLEM}",
 )
+POST_COPY_IF_POSSIBLE = "2008r2" if _TRACKING_PROBLEM else "post-copy"
+"""The policy for a test that is worth running also on a machine that refuses post-copy."""
 
 
 def _reason(program: str, package: str) -> str:

@@ -18,7 +18,7 @@ from lab.topology.topology import parse_topology
 from tests.compatibility.pins import SINCE_0_7, assert_kept, leaves
 from tests.live.cluster import THRESHOLD, wait_copying
 from tests.live.model.luns import DISK_BYTES, files_of_lun, ledger_in
-from tests.support.needs import needs_program
+from tests.support.needs import POST_COPY_IF_POSSIBLE, needs_program
 
 pytestmark = [needs_program("etcd", "etcd-server"), needs_program("git", "git")]
 
@@ -110,7 +110,7 @@ async def check_migrations(cluster):
         await cluster.api.post(f"/attempts/{number}/cancel", {})
         assert (await cluster.wait_ended(number))["outcome"] == "cancelled"
         await move(cluster, vm, OTHER[source], verify="full")
-        await move(cluster, vm, source, policy="post-copy")
+        await move(cluster, vm, source, policy=POST_COPY_IF_POSSIBLE)
         assert ledger_of(cluster, vm).continues(ledger)
 
 

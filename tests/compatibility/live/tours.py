@@ -6,6 +6,7 @@ import urllib.request
 from prometheus_client.parser import text_string_to_metric_families
 
 from tests.compatibility.surfaces import openapi_lines
+from tests.support.needs import POST_COPY_IF_POSSIBLE
 
 NETWORKS = """\
 timing: {delay: 500ms, threshold: 10}
@@ -334,7 +335,8 @@ def _vms(cli):
         shell -Command Get-ClusterNode
         """,
     )
-    cli.run(f"why {cli.run('migrate a --to node2 --policy post-copy')['attempt']}", "why ATTEMPT")
+    moved = cli.run(f"migrate a --to node2 --policy {POST_COPY_IF_POSSIBLE}")
+    cli.run(f"why {moved['attempt']}", "why ATTEMPT")
     cli.run("validate --list", "validate --list")
     cli.run("validate --include 'Validate IP Configuration'")
     cli.run("validate --kept", "validate --kept")

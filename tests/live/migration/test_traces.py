@@ -10,6 +10,7 @@ from cli.errors import EXIT_FAILED, EXIT_USAGE
 from lab.common.polling import until
 from protocol.traces.io.files import load_trace
 from tests.live.cli import Cli
+from tests.support.needs import POST_COPY_IF_POSSIBLE
 from tests.support.protocol.traces_files import FIXTURE
 
 TOPOLOGY = """\
@@ -48,7 +49,7 @@ def pages_written(file):
     return {page for first, end in load_trace(str(file)).written for page in range(first, end)}
 
 
-@pytest.mark.parametrize("policy", ["2008r2", "post-copy"])
+@pytest.mark.parametrize("policy", ["2008r2", POST_COPY_IF_POSSIBLE])
 def test_replay_migrates_with_only_its_pages_and_continues(cli, policy):
     before = wait_for_steps(cli, 1000)
 

@@ -16,6 +16,7 @@ from lab.net.clients.clients import close, open_tcp_clients, run_load
 from lab.process.home import Home
 from lab.topology.topology import parse_topology
 from protocol.guest_ports import client_port
+from tests.support.needs import POST_COPY_IF_POSSIBLE
 
 pytestmark = pytest.mark.slow
 STUMBLING = Programs(agent=(sys.executable, "-m", "tests.live.stumbling_agent"))
@@ -45,7 +46,11 @@ async def test_clients_survive_migrations_and_aborts_and_are_reset_by_failover(
         asking = asyncio.create_task(run_clients(cluster.lab, cluster.lab.api, "web", 20, 8.0))
         outcomes = []
         full = {"verify": "full"}
-        for node, how in (("node2", full), ("node2", full), ("node3", {"policy": "post-copy"})):
+        for node, how in (
+            ("node2", full),
+            ("node2", full),
+            ("node3", {"policy": POST_COPY_IF_POSSIBLE}),
+        ):
             await cluster.wait_online("web", (await cluster.vm("web"))["steps"] + 50)
             begun = await cluster.api.post("/vms/web/migrate", {"to": node, **how})
             outcomes.append((await cluster.wait_ended(begun["attempt"]))["outcome"])

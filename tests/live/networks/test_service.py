@@ -26,6 +26,7 @@ from lab.process.home import Home
 from lab.process.namespaces import run_in_namespace
 from lab.topology.topology import Topology, parse_topology
 from tests.live.wires import needs_rights
+from tests.support.needs import POST_COPY_IF_POSSIBLE
 
 pytestmark = [needs_rights, pytest.mark.slow]
 DROPPING = Programs(agent=(sys.executable, "-m", "tests.live.dropping_agent"))
@@ -68,7 +69,10 @@ async def test_connections_survive_migrations_with_exactly_once_delivery(
         await service(cluster)
         work = run_clients(cluster.lab, cluster.lab.api, "web", 20, 6.0)
         asking = asyncio.create_task(work)
-        for node, more in (("node2", {"verify": "full"}), ("node3", {"policy": "post-copy"})):
+        for node, more in (
+            ("node2", {"verify": "full"}),
+            ("node3", {"policy": POST_COPY_IF_POSSIBLE}),
+        ):
             await cluster.wait_online("web", (await cluster.vm("web"))["steps"] + 50)
             begun = await cluster.api.post("/vms/web/migrate", {"to": node, **more})
             record = await cluster.wait_ended(begun["attempt"])

@@ -3,6 +3,7 @@
 import pytest
 
 from hvlab import Lab, Refused
+from tests.support.needs import POST_COPY_IF_POSSIBLE
 
 pytestmark = pytest.mark.slow
 
@@ -32,7 +33,7 @@ async def wait_for_entries(lab):
 async def test_all_parts_go_on_after_migrations_and_a_saved_state(lab):
     await lab.create_vm("web", "8MiB", workload=WORKLOAD, disks=["1MiB"], switch="x")
     async with lab.clients("web", connections=2) as clients:
-        for policy in ("2008r2", "post-copy"):
+        for policy in ("2008r2", POST_COPY_IF_POSSIBLE):
             assert (await lab.migrate("web", policy=policy)).outcome == "completed"
             await wait_for_entries(lab)
 

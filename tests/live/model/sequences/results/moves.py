@@ -3,6 +3,7 @@
 from protocol.windows.personalities import Feature
 from tests.live.model.sequences.reads import Read
 from tests.live.model.sequences.table import Health, first_argument, result_of
+from tests.support.needs import POST_COPY_IF_POSSIBLE
 
 
 def with_targets(now, names):
@@ -29,7 +30,7 @@ def took_preferred_network(done, network):
 
 @result_of(
     "migrate {} --to {}",
-    "migrate {} --to {} --policy post-copy",
+    "migrate {} --to {} --policy " + POST_COPY_IF_POSSIBLE,
     "migrate {} --to {} --streams 2 --compress zstd --verify full",
     on=live_moves,
     weight=2,
