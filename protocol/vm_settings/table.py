@@ -362,12 +362,15 @@ class StoredSettings:
     shutdown_service: bool = _service("Operating system shutdown", "let the host shut it down")
     data_exchange_service: bool = _service("Data exchange", "show the guest's name and addresses")
     time_sync_service: bool = _service("Time synchronization", "set the clock after a pause")
-    backup_service: bool = _service("Backup (volume shadow copy)")
+    backup_service: bool = _service(
+        "Backup (volume shadow copy)", "let it flush its disks for a production checkpoint"
+    )
     guest_file_service: bool = _service("Guest services", default=False, since=Personality.R2012)
     checkpoint_type: str = stored(
         "Standard",
         "Checkpoint type",
-        "Standard checkpoints hold the guest's memory, and production checkpoints do not.",
+        "Standard checkpoints hold the guest's memory. For production checkpoints it flushes its "
+        "disks instead. If it cannot, Production takes a standard one, and ProductionOnly fails.",
         When.ALWAYS,
         page="Checkpoints",
         choices=("Standard", "Production", "ProductionOnly", "Disabled"),
