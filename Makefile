@@ -240,8 +240,8 @@ compose-demo: $(INSTALLED) ## in the container lab: migrate a VM, cut a network,
 compose-test: $(INSTALLED) ## rehearse in a container, run docker compose up, test the lab, remove it; installs Docker as root on Debian
 	@PATH="$$PATH:/usr/sbin:/sbin" $(VENV)/bin/python -m lab.containers test --as-shipped --examples test $(PROFILES)
 
-compose-down: $(INSTALLED) ## stop the containers and remove their networks and volumes
-	@$(VENV)/bin/python -m lab.containers down
+compose-down: $(INSTALLED) ## remove the container lab; it asks before it deletes the volumes, unless YES=1 or KEEP=1
+	@$(VENV)/bin/python -m lab.containers down $(if $(filter 1,$(YES)),--yes) $(if $(KEEP),--keep)
 
 $(INSTALLED): requirements.lock pyproject.toml
 	$(call install,requirements.lock)

@@ -10,6 +10,7 @@ from typing import Annotated
 
 import typer
 
+from cli.confirmation import confirm_deletion
 from cli.errors import CliError
 from cli.io import runner
 from lab.common.errors import LabError
@@ -20,6 +21,7 @@ from lab.containers.docker import (
     PROJECT,
     ROOT,
     compose,
+    project_objects,
     remove,
 )
 from lab.containers.published import api_urls, console_url
@@ -83,10 +85,19 @@ def demo() -> None:
 
 
 @app.command()
-def down() -> None:
-    """Stop the containers and remove their networks and volumes."""
-    remove(f"com.docker.compose.project={PROJECT}")
-    note("removed containers, networks and volumes")
+def down(
+    keep: Annotated[bool, typer.Option("--keep", help="Keep the volumes.")] = False,
+    yes: Annotated[bool, typer.Option("--yes", help="Delete the volumes without asking.")] = False,
+) -> None:
+    """Stop the containers, and remove them with their networks and volumes."""
+    if not (keep or yes) and project_objects("volume"):
+        confirm_deletion(
+            runner.prompt_terminal,
+            "the volumes of the lab in compose/, with its VMs and disks",
+            "--keep to keep them; with make, that is YES=1 or KEEP=1",
+        )
+    remove(f"com.docker.compose.project={PROJECT}", keeps_volumes=keep)
+    note("removed containers and networks" if keep else "removed containers, networks and volumes")
 
 
 @app.command("test")

@@ -159,10 +159,12 @@ def list_labelled(kind: str, *labels: str, form: str = "") -> list[str]:
     return run_command(["docker", kind, "ls", *format_args, *every, *wanted]).splitlines()
 
 
-def remove(*labels: str) -> int:
+def remove(*labels: str, keeps_volumes: bool = False) -> int:
     """Remove the containers, networks and volumes with all of `labels`; return the count."""
     removed = 0
-    for kind, flags in (("container", ["--force"]), ("network", []), ("volume", [])):
+    kinds = ("container", "network") if keeps_volumes else ("container", "network", "volume")
+    for kind in kinds:
+        flags = ["--force"] if kind == "container" else []
         # One at a time: after parallel removals, Docker may still count an endpoint on a network.
         for object_id in list_labelled(kind, *labels):
             run_command(["docker", kind, "rm", *flags, object_id])

@@ -90,7 +90,8 @@ public sealed partial class VirtualMachine : VirtualizationObject, ILoggedByName
     public long ProcessorCount => Row.Long("processor_count");
     public long MemoryStartup => Row.Long("memory_bytes");
     public long MemoryAssigned => Row.Long("memory_assigned_bytes");
-    public long MemoryDemand => Row.Long("memory_demand_bytes");
+    public long? MemoryDemand => DynamicMemoryEnabled && Row["memory_demand_bytes"] == null
+        ? (long?)Missing("a Linux guest reports no demand") : Row.Long("memory_demand_bytes");
     public string MemoryStatus => Row.Str("memory_status");
     public bool DynamicMemoryEnabled => Row.Bool("dynamic_memory");
     public long MemoryMinimum => Row.Long("memory_minimum") is > 0 and var bytes ? bytes : Math.Min(MemoryStartup, 512L << 20);
