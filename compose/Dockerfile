@@ -49,7 +49,7 @@ RUN . /packages/trust.sh && if [ "$POWERSHELL" = no ]; then mkdir /opt/powershel
     && chmod -R a+rX /opt/powershell
 
 # Otherwise every new container would compile PowerShell's modules. Any user may write to the cache,
-# because a container can run under the user's own id, and a strict lab compiles more.
+# because a container can run under the user's own id, and other strict labs compile more.
 FROM powershell AS modules
 ENV PATH=$PATH:/opt/powershell/bin XDG_CACHE_HOME=/cache/hvlab
 COPY cli/pwsh/io/build.py cli/pwsh/io/

@@ -32,6 +32,9 @@ SHADOWED_PROGRAMS = {
     "whoami.sh": ("whoami", "whoami.exe"),
 }
 
+REHEARSAL_RELEASE = "2008r2"
+"""The personality of a rehearsal's default lab, which is strict and so has modules of its own."""
+
 COMPILE_TIMEOUT_S = 600
 COMPILER_SETTINGS = {"DOTNET_TieredPGO": "0", "DOTNET_GCgen0size": "4000000"}
 """The compiler runs once, so profiling it is wasted, and it allocates much: 64 MiB, in hex."""
@@ -179,8 +182,14 @@ def _follow_progress(process: subprocess.Popen[str]) -> str:
     return line
 
 
+def _build_ahead() -> None:
+    pwsh = require_pwsh()
+    runtime = require_runtime(pwsh, cache_folder(os.environ), {**os.environ, **OFFLINE})
+    require_modules((runtime / "bin/pwsh").readlink(), runtime / ASSEMBLY, REHEARSAL_RELEASE)
+
+
 if __name__ == "__main__":
     try:
-        require_runtime(require_pwsh(), cache_folder(os.environ), {**os.environ, **OFFLINE})
+        _build_ahead()
     except (CliError, OSError) as error:
         sys.exit(f"hvlab: {error}")
