@@ -39,9 +39,14 @@ def test_value_is_refused_unless_the_lab_has_it_already(edit, named):
     require_emulated(edited, "loopback", stored=edited)
 
 
-def test_values_that_ask_for_what_the_lab_does_are_accepted():
-    require_emulated(topology(lan="mtu: 9000"), "netns")
-    require_emulated(topology(lan="mtu: 1500"), "loopback")
-    require_emulated(topology("vms: {a: {memory: 1MiB, com1_path: p}}"), "loopback")
-    both = "timing: {threshold: 33}\nproperties: {CrossSubnetThreshold: 33}"
-    require_emulated(topology(both), "loopback")
+@pytest.mark.parametrize(
+    ("edit", "fabric"),
+    [
+        ({"lan": "mtu: 9000"}, "netns"),
+        ({"lan": "mtu: 1500"}, "loopback"),
+        ({"more": "vms: {a: {memory: 1MiB, com1_path: p}}"}, "loopback"),
+        ({"more": "timing: {threshold: 33}\nproperties: {CrossSubnetThreshold: 33}"}, "loopback"),
+    ],
+)
+def test_value_that_asks_for_what_the_lab_does_is_accepted(edit, fabric):
+    assert require_emulated(topology(**edit), fabric) is None
