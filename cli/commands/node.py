@@ -156,7 +156,10 @@ async def start(
     name: Node,
     ignore_persistent_state: IgnorePersistentState = False,
     clear_quarantine: Annotated[
-        bool, typer.Option("--clear-quarantine", help="End the node's quarantine now.")
+        bool,
+        typer.Option(
+            "--clear-quarantine", help="End the node's quarantine now, and forget its dropouts."
+        ),
     ] = False,
     no_wait: NoWait = False,
 ) -> int:

@@ -61,15 +61,17 @@ def _count_dropout(
     duration_s = properties.number(state.cache, "QuarantineDuration")
     if not (threshold and duration_s):
         return row, []
-    recent = (
-        *(at for at in row.dropouts if abs(state.steady - at) < QUARANTINE_WINDOW_S),
-        state.steady,
-    )
+    recent = (*recent_dropouts(state, row), state.steady)
     has_room = sum(node.is_quarantined for node in nodes.values()) < max(1, len(nodes) // 4)
     if len(recent) < threshold or not has_room:
         return replace(row, dropouts=recent[-threshold:]), []
     barred = replace(row, dropouts=(), quarantined_until=state.steady + duration_s)
     return barred, [log.quarantined(row.name, len(recent), duration_s)]
+
+
+def recent_dropouts(state: CoreState, row: NodeRow) -> list[float]:
+    """Return the times of the dropouts that still count towards a quarantine."""
+    return [at for at in row.dropouts if abs(state.steady - at) < QUARANTINE_WINDOW_S]
 
 
 def is_barred(state: CoreState, node: NodeName) -> bool:

@@ -214,10 +214,14 @@ class StartNodePlan(Operation[StartNode]):
             )
         if row.is_quarantined:
             return self._start_quarantined(row)
+        if self.body.clears_quarantine and row.dropouts and not core_state.stops_its_vms(row.name):
+            return WriteSet(puts=((node_key(row.name), replace(row, dropouts=()).data()),))
         if not core_state.stops_its_vms(row.name):
             message = f"Node {self.body.node} is not stopped: there is nothing to start."
             return Declined(ErrorCode.NODE_NOT_STOPPED, message)
         started = replace(row, stopped=False, powering_off=None)
+        if self.body.clears_quarantine:
+            started = replace(started, dropouts=())
         log_entry = entries.node_started(self.body.node)
         return WriteSet(
             puts=((node_key(self.body.node), started.data()),), log_entries=(log_entry,)

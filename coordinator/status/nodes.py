@@ -6,7 +6,7 @@ from coordinator.connectivity.agents import Agent
 from coordinator.groups.capacity import free_bytes, logical_processors, node_memory_bytes
 from coordinator.groups.migration_slots import slots_per_node
 from coordinator.groups.releases import release_of
-from coordinator.membership import joining, shutdown
+from coordinator.membership import dropouts, joining, shutdown
 from coordinator.membership.shutdown import RunState, run_state
 from coordinator.networks.mac_addresses import mac_range
 from coordinator.quorum import service
@@ -114,6 +114,7 @@ def node_facts(state: CoreState, name: NodeName) -> NodeFacts:
     return {
         **_line(state, row, _votes(state)),
         "quarantined_until": state.to_wall(row.quarantined_until),
+        "dropouts": len(dropouts.recent_dropouts(state, row)),
         "id": row.id,
         "guid": ids.guid(state.cache, "node", f"{name}/{row.joined_at!r}"),
         "weight": row.weight,

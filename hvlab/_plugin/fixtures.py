@@ -8,9 +8,9 @@ import pytest
 
 from hvlab._plugin.names import MARKER
 from hvlab._plugin.verdicts import FAILED
-from hvlab.errors import LabError, is_expected
+from hvlab.errors import is_expected
 from hvlab.io.command import Command
-from hvlab.lab import Lab
+from hvlab.lab import Lab, lifetime_of
 
 __tracebackhide__ = is_expected
 
@@ -18,25 +18,18 @@ __tracebackhide__ = is_expected
 def dedicated_lab(request: pytest.FixtureRequest, command: Command) -> Iterator[Lab]:
     with _create_lab(_marker_options(request), command) as lab:
         yield lab
-        lab._abandon()  # what is left belongs to a test that failed or was skipped
+        lifetime_of(lab).abandon()  # what is left belongs to a test that failed or was skipped
 
 
 def shared_lab(request: pytest.FixtureRequest, shared: "Shared") -> Iterator[Lab]:
     lab = shared.lab(_marker_options(request))
-    lab._begin_check()
-    members = lab._members()
+    lifetime = lifetime_of(lab)
+    lifetime.begin_test()
+    members = lifetime.connection.read_members()
     yield lab
-    is_reusable = not request.node.stash.get(FAILED, False) and not lab._faults.active
-    try:
-        if is_reusable and lab._heal_own_faults():
-            is_reusable = members <= lab._members()  # a quarantine outlasts its cause
-    except LabError:
-        is_reusable = False
-    if not is_reusable:
-        lab._abandon()
+    if request.node.stash.get(FAILED, False) or not lifetime.clean_up_test(members):
+        lifetime.abandon()
         shared.end()
-    lab._faults.all.clear()
-    lab._transcripts.clear()
 
 
 class Shared:

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from concurrent.futures import ThreadPoolExecutor
 
 from hvlab.errors import LabError
-from hvlab.lab import Lab
+from hvlab.lab._connection import Connection
 
 SLOW_S = 20.0
 API_TIMEOUT_S = 5.0
@@ -17,7 +17,9 @@ HINT = (
 )
 
 
-def would_gain_from_kvm(labs: Iterable[Lab], duration_s: float, device: str = "/dev/kvm") -> bool:
+def would_gain_from_kvm(
+    labs: Iterable[Connection], duration_s: float, device: str = "/dev/kvm"
+) -> bool:
     has_kvm = platform.machine() == "x86_64" and os.access(device, os.R_OK | os.W_OK)
     if duration_s < SLOW_S or not has_kvm:
         return False
@@ -25,13 +27,13 @@ def would_gain_from_kvm(labs: Iterable[Lab], duration_s: float, device: str = "/
         return any(
             thread.submit(asyncio.run, _has_emulated_guest(lab)).result()
             for lab in labs
-            if not lab._is_compose
+            if not lab.is_compose
         )
 
 
-async def _has_emulated_guest(lab: Lab) -> bool:
+async def _has_emulated_guest(lab: Connection) -> bool:
     try:
-        rows = await asyncio.wait_for(lab._api.get("/vms"), API_TIMEOUT_S)
+        rows = await asyncio.wait_for(lab.api.get("/vms"), API_TIMEOUT_S)
     except (LabError, TimeoutError):
         return False
     return any(row.get("accelerator") == "tcg" for row in rows)

@@ -6,6 +6,7 @@ import json
 import shlex
 import sys
 import threading
+import time
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -126,6 +127,9 @@ class CommandPool:
         self._standby: dict[Path, Command] = {}
         """The idle process, under the working directory against which it resolves paths."""
 
+        self._running: dict[Command, threading.Event] = {}
+        """The busy processes, each with an event that is set once its command has ended."""
+
     def start(self) -> None:
         self._standby[Path.cwd()] = self._new_command()
 
@@ -136,15 +140,18 @@ class CommandPool:
         return command
 
     async def ask(self, *words: str) -> Any:
-        """As `Command.ask`. If this is cancelled, the command runs on."""
+        """As `Command.ask`. If this is cancelled, the command runs on until `finish`."""
         folder = Path.cwd()
         standby = self._standby.pop(folder, None)
         command = standby or self._new_command()
 
         def ask_and_release() -> Any:
+            has_ended = self._running[command] = threading.Event()
             try:
                 return command.ask(*words)
             finally:
+                del self._running[command]
+                has_ended.set()
                 if command is standby and command in self._commands:
                     self._standby[folder] = command
                 else:
@@ -152,6 +159,22 @@ class CommandPool:
                     self._commands.discard(command)
 
         return await in_thread(ask_and_release)
+
+    @property
+    def is_busy(self) -> bool:
+        return bool(self._running)
+
+    def finish(self, within_s: float) -> None:
+        """Wait for the running commands, and kill those that have not ended in time. Blocks.
+
+        The coordinator drops a request that it has not accepted when its connection closes.
+        """
+        deadline = time.monotonic() + within_s
+        for command, has_ended in list(self._running.items()):
+            if not has_ended.wait(max(0.0, deadline - time.monotonic())):
+                self._commands.discard(command)
+                command.kill()
+                has_ended.wait()
 
     def end(self) -> None:
         """Stop all processes, also those that are busy."""

@@ -1,63 +1,30 @@
 """`Lab`: a cluster of real processes that lives as long as a test needs it.
 
-This file starts, checks, resets and stops a lab. Its state is in `_base.py`, and the methods that a
-test calls are in `_vms.py`, `_faults.py`, `_observation.py`, `_guests.py` and `_scripts.py`.
+This file starts and stops a lab. `_connection.py` reaches it, and `_lifetime.py` has what begins
+and ends with each test. The methods that a test calls are in `_vms.py`, `_faults.py`,
+`_observation.py`, `_guests.py` and `_scripts.py`.
 """
 
-# Releases have offered the constants and the types of the signatures here, so these imports stay.
-# ruff: noqa: F401
 import asyncio
 import contextlib
 import os
 import tempfile
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from pathlib import Path
 from types import TracebackType
 from typing import Any, Self
 
-from hvlab._plugin.names import OVERDUE, REFUSED, UNCHECKED
-from hvlab._plugin.notes import add_note, warn
-from hvlab.calls import Call
-from hvlab.clients import Clients
-from hvlab.errors import (
-    Failed,
-    Inconclusive,
-    LabError,
-    NotSeen,
-    Refused,
-    Unreachable,
-    Violated,
-    is_expected,
-)
-from hvlab.faults import ArmedFault, Fault, FaultCommand, FaultName, FaultOptions
+from hvlab.errors import Refused, is_expected
 from hvlab.io import redirects
-from hvlab.io.api import Api
 from hvlab.io.command import in_thread
-from hvlab.io.site import Site
-from hvlab.lab._base import COMPOSE_OWNER as COMPOSE_OWNER
-from hvlab.lab._base import OF_NODES as OF_NODES
-from hvlab.lab._base import SITE_COMMANDS as SITE_COMMANDS
-from hvlab.lab._base import TRANSCRIPTS_MAX as TRANSCRIPTS_MAX
-from hvlab.lab._base import Argument as Argument
-from hvlab.lab._base import Option as Option
-from hvlab.lab._baseline import Baseline, find_beginning, return_to_baseline, take_baseline
-from hvlab.lab._faults import CUTS as CUTS
 from hvlab.lab._faults import LabFaults
-from hvlab.lab._guests import LOOKUP_TIMEOUT_S as LOOKUP_TIMEOUT_S
 from hvlab.lab._guests import LabGuests
-from hvlab.lab._observation import CONNECTIONS_MAX as CONNECTIONS_MAX
-from hvlab.lab._observation import LOOK_EVERY_S as LOOK_EVERY_S
-from hvlab.lab._observation import WITHIN_S as WITHIN_S
+from hvlab.lab._lifetime import OPEN, Lifetime
 from hvlab.lab._scripts import LabScripts
 from hvlab.lab._vms import LabVms
-from hvlab.options import MigrateOptions, VmOptions
-from hvlab.remoting import CommandFailed, CommandResult, ScriptFailed, ScriptResult, WinrmEndpoint
-from hvlab.state import ClusterState, Disruption, Event, Migration, Vm
+from hvlab.remoting import WinrmEndpoint
 
 __tracebackhide__ = is_expected
-
-_OPEN_LABS: list["Lab"] = []
-"""This process's labs, for the pytest plugin."""
 
 
 class Lab(LabVms, LabFaults, LabGuests, LabScripts):
@@ -102,7 +69,8 @@ class Lab(LabVms, LabFaults, LabGuests, LabScripts):
         ```
         """
         lab = cls(check=check, compare_memory=compare_memory)
-        lab.api, lab._is_connected = api or os.environ.get("HVLAB_API", ""), True
+        lab._connection.url = api or os.environ.get("HVLAB_API", "")
+        lab._connection.is_external = True
         if not lab.api:
             raise ValueError("no API given: pass its URL, or set HVLAB_API")
         return lab
@@ -123,16 +91,14 @@ class Lab(LabVms, LabFaults, LabGuests, LabScripts):
     ) -> None:
         try:
             if error is None:
-                self._conclude()
+                self._lifetime.judge_rest()
             elif isinstance(error, Exception):
-                self._add_violations(error)
+                self._lifetime.add_violations(error)
         finally:
             try:
-                if self._is_connected:
-                    self._heal_own_faults()
-                    if self._checker is not None and self._is_checking:
-                        with contextlib.suppress(LabError):
-                            self._checker.ask("stop")  # which restores the cluster's property
+                if self._connection.is_external:
+                    self._lifetime.heal_own_faults()
+                    self._lifetime.check.stop()  # which restores the cluster's property
             finally:
                 self._stop()
 
@@ -157,131 +123,33 @@ class Lab(LabVms, LabFaults, LabGuests, LabScripts):
             raise
 
     def _start(self) -> None:
-        if self._is_connected:
-            status = self._command.ask("status", *self._selector)
-            self.name = status["cluster"] or ""
-            self.nodes = tuple(node["name"] for node in status["nodes"])
-            self.apis = tuple(url.strip() for url in self.api.split(","))
-            self._api = Api(self.apis)
-            self._pool.start()
-        else:
-            self._bring_up()
-        self._begin_check()
-        _OPEN_LABS.append(self)
+        is_external = self._connection.is_external
+        started = self._connection.connect() if is_external else self._bring_up()
+        self.nodes = tuple(node["name"] for node in started["nodes"])
+        if not is_external and "winrm" in started:
+            self.endpoints = _endpoints(started["winrm"])
+        self._lifetime.check.begin()
+        OPEN.append(self._lifetime)
 
-    def _bring_up(self) -> None:
-        if not self._is_compose:
-            self._command.start()
-            self._site = Site(name=self.name, env=self._command.env)
+    def _bring_up(self) -> Mapping[str, Any]:
         with tempfile.NamedTemporaryFile("w", suffix=".yaml") as file:
             topology = self._topology
             if "\n" in topology:
                 file.write(topology)
                 file.flush()
                 topology = file.name
-            started = self._command.ask("up", topology, "--name", self.name, *self._options)
-        self.api, self.nodes = started["api"], tuple(node["name"] for node in started["nodes"])
-        self.logs = Path(started["state_dir"]) / "logs"
-        self.apis = tuple(coordinator["api"] for coordinator in started["coordinators"])
-        self._api = Api(self.apis)
-        self.endpoints = _endpoints(started["winrm"]) if "winrm" in started else {}
-        self._pool.start()
-        if self._is_compose:
-            self._use_site(Site(container=started["container"], env=self._command.env))
-
-    def _begin_check(self) -> None:
-        if self._checks and not self._is_checking:
-            self._checker = self._checker or self._find_site().observer()
-            words = ["memory"] if self._compares_memory else []
-            words += ["restore"] if self._is_connected else []
-            self._checker.ask("check", *words)
-            self._is_checking = True
-
-    def _conclude(self, *, ends_test: bool = False) -> bool:
-        """Give the verdicts of the checker and the armed faults. Return whether those healed.
-
-        With `ends_test`, the lab lives on, and so do the faults of fixtures with a wider scope.
-        """
-        needs_evidence = ends_test or not self._has_judged_a_test
-        self._has_judged_a_test |= ends_test
-        self._unawaited.conclude()
-        self._conclude_check(needs_evidence=needs_evidence)
-        return self._faults.conclude(
-            lambda: self._find_site().ask("fault", "list"), keeps_shared=ends_test
-        )
-
-    def _conclude_check(self, *, needs_evidence: bool) -> None:
-        """The time between the last test and the lab's end may have nothing to examine."""
-        if self._checker is None or not self._is_checking:
-            return
-        self._is_checking = False
-        verdict = self._checker.ask("stop")
-        overdue = verdict.get("overdue", ())
-        if needs_evidence:
-            for text in verdict.get("unchecked", ()):  # an older container has none
-                add_note(UNCHECKED, text)
-        if verdict["violations"]:
-            raise Violated("\n".join([*verdict["violations"], *overdue]))
-        for text in overdue:
-            warn(OVERDUE, text)
-        if verdict["doubt"] and needs_evidence:
-            raise Inconclusive(f"the checker {verdict['doubt']}", "inconclusive")
-
-    def _add_violations(self, error: Exception) -> None:
-        """End the check of a test that has failed, and note the violations, which may say why."""
-        violations, overdue = self._end_failed_check()
-        for text in (*violations, *overdue):
-            error.add_note(f"Violated: {text}")
-
-    def _end_failed_check(self) -> tuple[Sequence[str], Sequence[str]]:
-        """Return the violations and the missed time bounds of a test that has not passed."""
-        self._has_judged_a_test = True
-        if self._checker is not None and self._is_checking:
-            self._is_checking = False
-            with contextlib.suppress(LabError):
-                verdict = self._checker.ask("stop")
-                return verdict["violations"], verdict.get("overdue", ())
-        return (), ()
-
-    def _members(self) -> set[str]:
-        """Return the nodes that are members of the cluster now. Blocks."""
-        nodes = self._command.run("status", *self._selector)[1].get("nodes", ())
-        return {node["name"] for node in nodes if node["state"] in ("Up", "Paused")}
-
-    def _abandon(self) -> None:
-        """End the armed faults and the checker without their verdicts."""
-        self._unawaited.forget()
-        self._faults.abandon()
-        self._is_checking = False
-        if self._checker is not None:
-            self._checker.kill()
-
-    def _fetch_logs(self) -> None:
-        if self._is_compose:
-            with contextlib.suppress(LabError):
-                self._command.ask("logs")
-
-    def _note_refusals(self) -> None:
-        if not self._is_connected and self.api:
-            for line in self._refusals.read(self.logs):
-                warn(REFUSED, line)
+            return self._connection.bring_up(topology, self._options)
 
     def _stop(self) -> None:
         with contextlib.suppress(ValueError):
-            _OPEN_LABS.remove(self)
-        self._abandon()
-        self._note_refusals()
+            OPEN.remove(self._lifetime)
+        self._lifetime.abandon()
+        self._lifetime.note_refusals()
         if self._redirects is not None:
             redirects.end(self._redirects)
             self._redirects = None
         self._forwards.end()
-        self._site_pool.end()
-        self._pool.end()
-        if self._shared_command is None:
-            self._command.end()
-            return
-        with contextlib.suppress(LabError):  # it never started, or stops with the command
-            self._command.ask("down", "--yes", "--name", self.name)
+        self._connection.close()
 
     async def reset_between_tests(self, *, real_time: bool = False) -> None:
         """Have pytest start each later test of this lab from the present state of its VMs.
@@ -297,19 +165,17 @@ class Lab(LabVms, LabFaults, LabGuests, LabScripts):
         await lab.reset_between_tests()
         ```
         """
-        if self._is_connected or self._is_of_plugin:
+        if self._connection.is_external or self._lifetime.is_of_plugin:
             raise Refused(
                 "only a lab that your own fixture starts can be reset: write one with "
                 'scope="module" around Lab(...)'
             )
-        self._baseline = await take_baseline(self.run, self._find_site(), has_real_time=real_time)
-        self._beginning = await find_beginning(self._api, self._baseline)
+        await self._lifetime.take_baseline(has_real_time=real_time)
 
-    async def _reset(self, baseline: Baseline) -> None:
-        await return_to_baseline(self.run, self._find_site(), baseline)
-        self._beginning = await find_beginning(self._api, baseline)
-        self._injected.clear()
-        self._client_results.clear()
+
+def lifetime_of(lab: Lab) -> Lifetime:
+    """Return the object through which the pytest plugin begins and ends a lab's tests."""
+    return lab._lifetime
 
 
 def _endpoints(winrm: Mapping[str, Any]) -> dict[str, WinrmEndpoint]:

@@ -73,6 +73,9 @@ async def take_baseline(run: Run, site: Site, *, has_real_time: bool) -> Baselin
     if problems:
         raise Refused(f"each test must start from a healthy lab, but {'; '.join(problems)}")
 
+    for node in nodes:
+        if node["dropouts"]:  # or the first test would be closer to a quarantine than the others
+            await run("node", "start", node["name"], clear_quarantine=True)
     checkpoint = f"before-each-test-{secrets.token_hex(2)}"
     running = [vm["name"] for vm in vms if _is_online(vm)]
     with guest_resets(site, vms) as guests:
@@ -128,9 +131,9 @@ async def _put_nodes_in_service(run: Run, names: frozenset[str]) -> None:
     for name in sorted(names - {node["name"] for node in nodes}):
         await run("node", "join", name)
     for node in nodes:
-        is_quarantined = "Quarantined" in node["status_information"]
-        if node["stopped"] or is_quarantined:
-            await run("node", "start", node["name"], clear_quarantine=is_quarantined)
+        has_failed = bool(node["dropouts"]) or "Quarantined" in node["status_information"]
+        if node["stopped"] or has_failed:
+            await run("node", "start", node["name"], clear_quarantine=has_failed)
         if node["paused"]:
             await run("node", "resume", node["name"])
 

@@ -14,7 +14,8 @@ from hvlab.faults import (
     FaultOptions,
 )
 from hvlab.io.command import in_thread
-from hvlab.lab._base import LabBase, _options, _python_terms
+from hvlab.lab._base import LabBase, _python_terms
+from hvlab.lab._connection import as_flags
 
 __tracebackhide__ = is_expected
 
@@ -41,13 +42,13 @@ class LabFaults(LabBase):
         has_subcommand = is_command or kind in UNDO_COMMANDS
         words = [kind] if has_subcommand else ["add", kind]
         with _python_terms():
-            reply = await self.run("fault", *words, *filter(None, [target]), *_options(options))
+            reply = await self.run("fault", *words, *filter(None, [target]), *as_flags(options))
         fault = Fault(kind, target, reply.get("id", 0), self._heal_listed)
         if fault.id:
-            self._injected.append(fault)
+            self._lifetime.injected.append(fault)
         if reply.get("awaits_hit"):
-            self._faults.awaiting_hit.add(fault.id)
-        return self._unawaited.watch(fault)
+            self._lifetime.faults.awaiting_hit.add(fault.id)
+        return self._lifetime.calls.watch(fault)
 
     async def faults(self) -> list[Fault]:
         """Return the lab's active and armed faults, whoever injected them.
@@ -57,10 +58,12 @@ class LabFaults(LabBase):
         ```
         """
         rows = (await self.run("fault", "list"))["faults"]
-        own = {fault.id: fault for fault in (*self._injected, *self._faults.active)}
+        own = {
+            fault.id: fault for fault in (*self._lifetime.injected, *self._lifetime.faults.active)
+        }
         return [
             own.get(row["id"])
-            or self._unawaited.watch(
+            or self._lifetime.calls.watch(
                 Fault(row["fault"], row["target"], row["id"], self._heal_listed)
             )
             for row in rows
@@ -102,7 +105,7 @@ class LabFaults(LabBase):
         """
         own = [
             fault
-            for fault in (*self._injected, *self._faults.active)
+            for fault in (*self._lifetime.injected, *self._lifetime.faults.active)
             if (fault.kind, fault.target) == (kind, target) and not fault._is_released
         ]
         for fault in own:
@@ -137,30 +140,14 @@ class LabFaults(LabBase):
         ```
         """
         await self.run("fault", "heal", "--all")
-        self._injected.clear()
+        self._lifetime.injected.clear()
 
     async def _heal_listed(self, fault_id: int) -> None:
         await self.run("fault", "heal", id=fault_id)
 
     async def _hold(self, kind: str, target: str, options: Mapping[str, object]) -> ArmedFault:
-        site = await in_thread(self._find_site)
-        words = [*site.selector, *_options(options)]
+        site = await in_thread(self._connection.find_site)
+        words = [*site.selector, *as_flags(options)]
         fault = ArmedFault(kind, target, words, site.env, site.module("lab"), self._heal_listed)
         with _python_terms():
-            return await self._faults.add(self._unawaited.watch(fault))
-
-    def _heal_own_faults(self) -> bool:
-        """Heal them, and wait until the cluster has settled. Return whether there were any."""
-        for held in reversed(self._faults.active):
-            held._release()
-        own = (*self._faults.all, *(fault for fault in self._injected if not fault._is_released))
-        had_faults = bool(own or self._injected)
-        self._injected.clear()
-        self._faults.awaiting_hit.clear()
-        self._heal_ids([fault.id for fault in own if fault.id])
-        return had_faults
-
-    def _heal_ids(self, ids: list[int]) -> None:
-        """Heal those faults that have not ended, and wait until the cluster has settled. Blocks."""
-        if ids:
-            self._find_site().ask("fault", "heal", *(f"--id={each}" for each in ids))
+            return await self._lifetime.faults.add(self._lifetime.calls.watch(fault))

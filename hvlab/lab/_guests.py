@@ -1,15 +1,12 @@
 """The methods of `Lab` that reach into a Linux guest: its commands, output and ports."""
 
-import asyncio
 import contextlib
 from collections.abc import Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from typing import Any
 
-from hvlab.errors import LabError, Refused, is_expected
+from hvlab.errors import Refused, is_expected
 from hvlab.io import redirects
-from hvlab.io.api import Api
 from hvlab.io.command import in_thread
 from hvlab.io.guest_ports import PortProbe, find_port
 from hvlab.io.program_exec import exec_script, run_in_program
@@ -21,8 +18,6 @@ from hvlab.remoting import CommandFailed, CommandResult
 from hvlab.state import Vm, read
 
 __tracebackhide__ = is_expected
-
-LOOKUP_TIMEOUT_S = 2.0
 
 
 class LabGuests(LabBase):
@@ -68,12 +63,12 @@ class LabGuests(LabBase):
         return exec_script(command)
 
     async def _refuse_in_containers(self, feature: str) -> None:
-        is_in_containers = self._is_compose
-        if self._is_connected:
+        is_in_containers = self._connection.is_compose
+        if self._connection.is_external:
             with contextlib.suppress(Refused):  # the lab is not on this machine
-                is_in_containers = bool((await in_thread(self._find_site)).container)
+                is_in_containers = bool((await in_thread(self._connection.find_site)).container)
         if is_in_containers:
-            self._require_local(feature)
+            self._connection.require_local(feature)
 
     async def output(self, vm: str, *, last_lines: int | None = None) -> str:
         """Return what the program of a VM's container image has printed, in all of its boots.
@@ -86,7 +81,7 @@ class LabGuests(LabBase):
         ```
         """
         row = await self._vm_row(vm)
-        return await in_thread(lambda: read_output(self._find_site(), row, last_lines))
+        return await in_thread(lambda: read_output(self._connection.find_site(), row, last_lines))
 
     async def wait_for_port(
         self,
@@ -113,7 +108,7 @@ class LabGuests(LabBase):
             script = await self._exec_script(row, command)
             run_command = partial(run_in_program, self.name, vm, script, within_s)
         last_lines = partial(self.output, vm, last_lines=10)
-        probe = PortProbe(self._find_site, row["address"], key)
+        probe = PortProbe(self._connection.find_site, row["address"], key)
         waiting = PortWait(
             self._api,
             row,
@@ -129,7 +124,7 @@ class LabGuests(LabBase):
         return await in_thread(lambda: self._reach(vm, row["ports"][key]))
 
     def _reach(self, vm: str, endpoint: str) -> tuple[str, int]:
-        return self._forwards.reach(self._find_site(), vm, endpoint)
+        return self._forwards.reach(self._connection.find_site(), vm, endpoint)
 
     async def redirect_clients(self) -> None:
         """Let this process reach the Linux VMs by the names and addresses that their guests use.
@@ -142,14 +137,7 @@ class LabGuests(LabBase):
         ```
         """
         if self._redirects is None:
-            await in_thread(self._find_site)  # it must be a lab of this machine
-            self._redirects = redirects.Redirects(self._read_vms_now, self._reach)
+            await in_thread(self._connection.find_site)  # it must be a lab of this machine
+            self._redirects = redirects.Redirects(self._connection.read_vms, self._reach)
             redirects.begin(self._redirects)
         self._redirects.learn(await self._api.get("/vms"))
-
-    def _read_vms_now(self) -> list[Any] | None:
-        """Return the API's rows, or None if it does not answer. Blocks, also in an event loop."""
-        reading = Api(self.apis, timeout_s=LOOKUP_TIMEOUT_S).get("/vms")
-        with ThreadPoolExecutor(1) as thread, contextlib.suppress(LabError):
-            return list(thread.submit(asyncio.run, reading).result())
-        return None

@@ -122,7 +122,7 @@ class LabObservation(LabBase):
         """
         if not 1 <= connections <= CONNECTIONS_MAX:
             raise ValueError(f"invalid connections {connections}: expected 1 to {CONNECTIONS_MAX}")
-        observer = (await in_thread(self._find_site)).observer()
+        observer = (await in_thread(self._connection.find_site)).observer()
         clients = Clients()
         try:
             with _python_terms():
@@ -130,7 +130,7 @@ class LabObservation(LabBase):
             yield clients
             result = await in_thread(lambda: observer.ask("stop"))
             clients._result = result
-            self._client_results.append(result)
+            self._lifetime.client_results.append(result)
         finally:
             observer.kill()
         if not clients.replies and not clients.dropped:
@@ -148,7 +148,9 @@ class LabObservation(LabBase):
         assert await lab.disruptions(longer_than_s=0.2) == []
         ```
         """
-        account = await in_thread(lambda: read_account(self._checker, self._client_results))
+        account = await in_thread(
+            lambda: read_account(self._lifetime.check.process, self._lifetime.client_results)
+        )
         return account.select(vm, longer_than_s)
 
     async def events(self, *, after: int = 0, **filters: str | int) -> list[Event]:
@@ -162,7 +164,7 @@ class LabObservation(LabBase):
         ```
         """
         events: list[Event] = []
-        after = max(after, self._beginning.event_index)
+        after = max(after, self._lifetime.beginning.event_index)
         while rows := await self._api.get("/log", after=after, **filters):  # a page at a time
             events += [read(Event, row) for row in rows]
             if "limit" in filters:

@@ -11,7 +11,8 @@ from hvlab.calls import Call
 from hvlab.errors import Refused, is_expected
 from hvlab.io.calls import read_calls
 from hvlab.io.shell import run_shell
-from hvlab.lab._base import Argument, LabBase, _options, _word
+from hvlab.lab._base import LabBase
+from hvlab.lab._connection import Argument, as_flags, as_word
 from hvlab.remoting import ScriptFailed, ScriptResult, WinrmEndpoint
 
 __tracebackhide__ = is_expected
@@ -37,14 +38,14 @@ class LabScripts(LabBase):
         ```
         """
         if not isinstance(script, str):
-            source = ["--file", os.fspath(script), "--", *map(_word, arguments)]
+            source = ["--file", os.fspath(script), "--", *map(as_word, arguments)]
         elif arguments:
             raise ValueError("arguments need a script file: pass it as a Path, not as a str")
         else:
             source = ["--command", script]
         transcript = bytearray()
-        self._transcripts.append((source[1], transcript))
-        words = [*self._selector, *_options({"node": node}), *source]
+        self._lifetime.transcripts.append((source[1], transcript))
+        words = [*self._connection.selector, *as_flags({"node": node}), *source]
         result = await run_shell(words, within_s, transcript)
         if check and (result.errors or result.exit_code):
             raise ScriptFailed(result)
@@ -71,11 +72,11 @@ class LabScripts(LabBase):
         subprocess.run(["ansible-playbook", "-i", lab.inventory(), "site.yml"], check=True)
         ```
         """
-        if self._is_compose:
-            self._require_local("inventories")
+        if self._connection.is_compose:
+            self._connection.require_local("inventories")
         options = [word for group in groups for word in ("--group", group)]
-        options += _options({"https": https})
-        data = self._command.ask(
+        options += as_flags({"https": https})
+        data = self._connection.owner.ask(
             "inventory", "--name", self.name, "--connection", connection, *options
         )
         descriptor, path = tempfile.mkstemp(".json", "inventory-", self.logs.parent)
@@ -90,7 +91,7 @@ class LabScripts(LabBase):
         assert not await lab.calls("Restart-Computer")
         ```
         """
-        self._require_local("call logs")
+        self._connection.require_local("call logs")
         calls = await asyncio.to_thread(read_calls, self.logs.parent)
-        calls = [call for call in calls if call.at >= self._beginning.at]
+        calls = [call for call in calls if call.at >= self._lifetime.beginning.at]
         return [call for call in calls if cmdlet is None or call.cmdlet.lower() == cmdlet.lower()]

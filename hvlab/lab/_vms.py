@@ -48,14 +48,14 @@ class LabVms(LabObservation):
             new.fields["files"] = await in_thread(lambda: pack_files(files))
         if image := new.fields.get("container_image"):
             guest = guest or "linux"
-            site = await in_thread(self._find_site)
+            site = await in_thread(self._connection.find_site)
             with announce_if_slow(f"converting {image} to a disk, once for this image"):
                 new.fields["container_image"] = await in_thread(lambda: convert_image(image, site))
         if guest != "linux":
             memory, workload = memory or "16MiB", workload or "uniform:rate=1MB/s"
         elif not more.get("kernel") and more.get("boot") != "disk":
             with announce_if_slow("preparing the Linux guest's image, which is built once"):
-                await self._pool.ask("image", "build")
+                await self._connection.pool.ask("image", "build")
         body: dict[str, Any] = {
             "name": name,
             "memory": memory or "256MiB",
@@ -73,7 +73,9 @@ class LabVms(LabObservation):
         waits = new.starts and new.waits
         vm = await (self._until_online(name, within_s) if waits else self.vm(name))
         for checkpoint in new.checkpoints:
-            await self._pool.ask("checkpoint", "create", name, checkpoint, *self._selector)
+            await self._connection.pool.ask(
+                "checkpoint", "create", name, checkpoint, *self._connection.selector
+            )
         return vm
 
     async def _complete_vm(self, name: str, node: str, new: NewVm) -> None:
@@ -130,6 +132,7 @@ class LabVms(LabObservation):
         """
         body = dict(how) if to is None else {"to": to, **how}
         started = await self._api.post(f"/vms/{quote(vm, safe='')}/migrate", body)
+        self._lifetime.migrations.add(started["attempt"])
         return await self._result_of(started["attempt"], vm, within_s)
 
     async def cancel_migration(self, vm: str, *, within_s: float = 120.0) -> Migration:
@@ -154,6 +157,7 @@ class LabVms(LabObservation):
             with contextlib.suppress(Unreachable):  # the test may have killed the coordinator
                 record = await self._api.get(f"/attempts/{number}")
                 if record["outcome"] is not None and record["ended_at"] is not None:
+                    self._lifetime.migrations.discard(number)
                     if cause := record.get("memory_lost"):
                         raise Failed(f"{vm} lost its memory: {cause}", "memory-lost")
                     return read(Migration, record)

@@ -58,6 +58,7 @@ class NodeFacts(NodeLine, HostSettings):
         bool, "before 2016: the cluster service has stopped until the node has quorum again"
     ]
     quarantined_until: float | None
+    dropouts: Annotated[int, "its losses in the last hour that count towards a quarantine"]
     guid: str
     draining: bool
     drain_status: Annotated[str, "NotInitiated, InProgress, Completed or Failed"]

@@ -1,6 +1,8 @@
 """Tests of hvlab/plugin.py that need no lab; test_python_package.py has the others."""
 
+import ast
 import os
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -173,3 +175,16 @@ def test_slow_work_is_announced_although_output_is_captured(tmp_path):
 
     assert "hvlab: slow" in run.stderr
     assert "hvlab: quick" not in run.stderr
+
+
+def test_plugin_uses_no_private_member_of_a_lab():
+    files = [ROOT / "hvlab/plugin.py", *(ROOT / "hvlab/_plugin").glob("*.py")]
+    private = {
+        node.attr
+        for file in files
+        for node in ast.walk(ast.parse(file.read_text()))
+        if isinstance(node, ast.Attribute) and re.fullmatch("_[a-z].*", node.attr)
+        if ast.unparse(node.value) != "self"
+    }
+
+    assert private == {"_excinfo"}  # that of old pluggy

@@ -14,7 +14,8 @@ from pathlib import Path
 import pytest
 
 from agent.vm.qemu.io.console_log import LOGS_FOLDER as CONSOLES
-from hvlab.lab import _OPEN_LABS, Lab
+from hvlab.lab import Lab
+from hvlab.lab._lifetime import OPEN
 from lab.process.home import Home
 
 ATTACHED = pytest.StashKey[list[Path]]()
@@ -108,8 +109,8 @@ class FailureLogs:
 
     def _files_of_labs(self, item):
         """Return the files of the labs that have run during this test, by their original paths."""
-        for lab in _OPEN_LABS:
-            keep_lab(lab.logs.parent)
+        for lab in OPEN:
+            keep_lab(lab.connection.logs.parent)
         for logs in filter(self._has_run, list(temporary_folder(item).glob("**/labs/*/logs"))):
             if not logs.is_relative_to(_kept_folder):
                 keep_lab(logs.parent)

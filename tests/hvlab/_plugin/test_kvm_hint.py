@@ -12,7 +12,7 @@ def lab_with(accelerator, is_compose=False):
     async def get(_path):
         return [{"name": "web", "accelerator": None}, {"name": "db", "accelerator": accelerator}]
 
-    return SimpleNamespace(_api=SimpleNamespace(get=get), _is_compose=is_compose)
+    return SimpleNamespace(api=SimpleNamespace(get=get), is_compose=is_compose)
 
 
 @pytest.mark.parametrize(

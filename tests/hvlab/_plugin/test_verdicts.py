@@ -5,7 +5,6 @@ import itertools
 import pytest
 from structlog.processors import LogfmtRenderer
 
-from hvlab import Lab
 from hvlab._plugin.verdicts import _ignored_settings
 from protocol.event_ids import EventId
 
@@ -18,9 +17,7 @@ def test_ignored_setting_is_found_once_by_its_id_in_any_order_of_fields(order, t
     ids = (EventId.SETTING_IGNORED, EventId.GROUP_ONLINE)
     lines = [render(None, "info", {"id": int(each), "text": TEXT, "node": "a"}) for each in ids]
     (tmp_path / "coordinator.log").write_text("\n".join(lines))
-    lab = Lab()
-    lab.logs = tmp_path
     seen = set()
 
-    assert list(_ignored_settings(lab, seen)) == [TEXT]
-    assert list(_ignored_settings(lab, seen)) == []
+    assert list(_ignored_settings(tmp_path, seen)) == [TEXT]
+    assert list(_ignored_settings(tmp_path, seen)) == []

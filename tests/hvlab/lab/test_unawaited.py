@@ -6,6 +6,7 @@ import inspect
 import pytest
 
 from hvlab import Fault, Inconclusive, Lab
+from hvlab.lab import lifetime_of
 from hvlab.lab._unawaited import UnawaitedCalls
 
 
@@ -15,8 +16,8 @@ def test_forgotten_call_is_reported_once(method):
     getattr(lab, method)("sql01")
 
     with pytest.raises(Inconclusive, match=rf"test_unawaited.py:\d+: {method}\(\)"):
-        lab._conclude()
-    assert lab._conclude()
+        lifetime_of(lab).judge_test()
+    assert lifetime_of(lab).judge_test()
 
 
 async def test_only_the_call_that_never_started_is_reported():

@@ -6,7 +6,8 @@ import time
 import pytest
 
 from hvlab import Lab
-from hvlab._plugin.failure_report import sections
+from hvlab.lab import lifetime_of
+from hvlab.lab._failure_report import sections
 from protocol.event_ids import EventId
 from tests.live.faults.checked_labs import LEDGER, TOPOLOGY, works
 
@@ -69,5 +70,5 @@ async def test_timestamps_follow_the_clock_and_durations_and_the_checker_do_not(
         answers = (await lab._api.get("/vms/vm/why"))["answers"]
         (downtime,) = (answer for answer in answers if answer["about"] == "downtime")
         assert 0 < downtime["seconds"] < SLACK_S
-        time_line = dict(sections(lab))[f"time line of {lab.name}"]
+        time_line = dict(sections(lifetime_of(lab)))[f"time line of {lab.name}"]
         assert time_line.index("injected: kill node1") < time_line.index("requested: vm")

@@ -5,7 +5,8 @@ import time
 import pytest
 
 from hvlab import Inconclusive, Lab
-from hvlab._plugin.failure_report import sections
+from hvlab.lab import lifetime_of
+from hvlab.lab._failure_report import sections
 
 TOPOLOGY = """
 name: lab
@@ -47,7 +48,7 @@ async def test_migration_and_save_are_pauses_and_a_stop_is_a_restart(lab):
     (restart,) = await lab.disruptions("app", longer_than_s=3600)
     assert restart.kind == "restart"
     assert not restart.has_ended
-    assert "pause of" in dict(sections(lab))[f"disruptions in {lab.name}"]
+    assert "pause of" in dict(sections(lifetime_of(lab)))[f"disruptions in {lab.name}"]
 
 
 async def test_paused_san_is_a_disk_stall(lab):

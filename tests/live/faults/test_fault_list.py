@@ -8,7 +8,8 @@ import signal
 import pytest
 
 from hvlab import Inconclusive, Lab, NotSeen, Refused, Violated
-from hvlab._plugin.failure_report import sections
+from hvlab.lab import lifetime_of
+from hvlab.lab._failure_report import sections
 from lab.deploy.worker_probe import workers
 from lab.faults.active import ActiveFaults
 from lab.process.home import read_record
@@ -37,10 +38,10 @@ def shared(tmp_path_factory):
 @pytest.fixture
 async def lab(shared):
     # These tests are about the list, and wait for no traffic, so their faults are not judged.
-    shared._faults.shared_ids = set(range(1000))
+    lifetime_of(shared).faults.shared_ids = set(range(1000))
     yield shared
     await shared.heal_all()
-    shared._faults.awaiting_hit.clear()
+    lifetime_of(shared).faults.awaiting_hit.clear()
     assert await shared.faults() == []
 
 
@@ -192,7 +193,7 @@ async def test_condition_cannot_pass_by_accident(lab):
 async def test_report_has_faults_in_its_time_line(lab):
     fault = await lab.fault("packet-loss", "node2", fraction="1%")
 
-    report = await asyncio.to_thread(dict, sections(lab))
+    report = await asyncio.to_thread(dict, sections(lifetime_of(lab)))
 
     line = f"{fault.id} injected: packet-loss node2 --fraction 1%"
     assert line in report[f"time line of {lab.name}"]

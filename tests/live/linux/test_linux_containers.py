@@ -7,7 +7,8 @@ import socket
 import pytest
 
 from hvlab import CommandFailed, Failed, Lab, NotSeen, Refused
-from hvlab._plugin.failure_report import sections
+from hvlab.lab import lifetime_of
+from hvlab.lab._failure_report import sections
 from lab.deploy.applied import not_applied
 from lab.oci.convert import VARIABLE
 from protocol.io.image_claims import CLAIMS_FOLDER
@@ -90,7 +91,7 @@ async def test_program_runs_as_given_stops_cleanly_and_fails_with_its_output(ima
             assert await page(await lab.wait_for_port("app", port)) == f"70|/srv|{TEXT}|{TEXT}|"
         free_mib = (await lab.ssh("app", "df -m /data")).stdout.split()[-3]
         assert int(free_mib) > 450
-        assert "serving" in dict(sections(lab))["console of app"]
+        assert "serving" in dict(sections(lifetime_of(lab)))["console of app"]
         assert (await lab.vm("app")).ready
         with pytest.raises(NotSeen, match=f"(?s)not listen on port {CLOSED_PORT}.*serving"):
             await lab.wait_for_port("app", CLOSED_PORT, within_s=0)

@@ -6,7 +6,8 @@ import time
 import pytest
 
 from hvlab import Lab, NotSeen, Refused
-from hvlab._plugin.failure_report import sections, whole_consoles
+from hvlab.lab import lifetime_of
+from hvlab.lab._failure_report import sections, whole_consoles
 from lab.oci.convert import VARIABLE
 from protocol.event_ids import EventId
 from tests.support.container_images import busybox, entry, folder, save_image
@@ -128,16 +129,16 @@ async def test_nothing_is_left_of_the_test_before(lab, earlier, number):
     assert seen == earlier.get("seen", seen)
     assert await lab.output("app") == ""
     assert await lab.events(id=EventId.VM_PAUSED) == []
-    assert "of test 1" not in str(list(sections(lab)))
-    assert "is being paused" not in str(list(sections(lab)))
+    assert "of test 1" not in str(list(sections(lifetime_of(lab))))
+    assert "is being paused" not in str(list(sections(lifetime_of(lab))))
 
     earlier.update(random=random, seen=seen)
     await lab.ssh("app", f"echo of test {number} >/dev/console")
     await lab.run("vm", "pause", "synthetic")
     await lab.expect(lambda _: is_printed(lab, f"of test {number}"))
     assert await lab.events(id=EventId.VM_PAUSED)
-    assert "of test 1" in whole_consoles(lab)["console-app.txt"]
-    assert "hvlab: ready" in whole_consoles(lab)["console-plain.txt"]
+    assert "of test 1" in whole_consoles(lifetime_of(lab))["console-app.txt"]
+    assert "hvlab: ready" in whole_consoles(lifetime_of(lab))["console-plain.txt"]
 
 
 async def is_printed(lab, text):

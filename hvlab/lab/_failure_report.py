@@ -13,8 +13,8 @@ from hvlab.errors import LabError
 from hvlab.io import timeouts
 from hvlab.io.calls import read_calls
 from hvlab.io.guest_resets import linux_rows
-from hvlab.lab import Lab
 from hvlab.lab._disruptions import read_account
+from hvlab.lab._lifetime import Lifetime
 
 OUTPUT_LINES, LOG_LINES, LINE_LENGTH_MAX = 60, 15, 500
 EVENTS_TIMEOUT_S = 10.0
@@ -32,36 +32,36 @@ class Entry(NamedTuple):
     text: str
 
 
-def sections(lab: Lab) -> Iterator[tuple[str, str]]:
+def sections(lab: Lifetime) -> Iterator[tuple[str, str]]:
     """Yield the title and text of each section that has something to show."""
-    for script, transcript in lab._transcripts:
+    for script, transcript in lab.transcripts:
         name = script if script.isprintable() else textwrap.shorten(script, 60)
         if lines := transcript.decode(errors="replace").splitlines():
             yield f"output of {name[-80:]}", _tail(lines, OUTPUT_LINES)
-    if lab._faults.all:
-        yield f"armed faults of {lab.name}", "\n".join(map(str, lab._faults.all))
-    calls = read_calls(lab.logs.parent) if lab._has_folder else []
-    if calls := [call for call in calls if call.at >= lab._beginning.at]:
+    if lab.faults.all:
+        yield f"armed faults of {lab.connection.name}", "\n".join(map(str, lab.faults.all))
+    calls = read_calls(lab.connection.logs.parent) if lab.connection.has_folder else []
+    if calls := [call for call in calls if call.at >= lab.beginning.at]:
         lines = [f"{_clock(call.at)} {call}" for call in calls]
-        yield f"last calls of {lab.name}", _tail(lines, LOG_LINES)
-    if lab._checker is not None and (lines := _disruption_lines(lab)):
-        yield f"disruptions in {lab.name}", _tail(lines, len(lines))
+        yield f"last calls of {lab.connection.name}", _tail(lines, LOG_LINES)
+    if lab.check.process is not None and (lines := _disruption_lines(lab)):
+        yield f"disruptions in {lab.connection.name}", _tail(lines, len(lines))
     with ThreadPoolExecutor(1) as thread:  # this thread's event loop belongs to the tests
         entries = thread.submit(asyncio.run, _time_line(lab)).result()
         consoles = thread.submit(asyncio.run, _consoles(lab)).result()
-    entries = [entry for entry in entries if entry.at >= lab._beginning.at]
+    entries = [entry for entry in entries if entry.at >= lab.beginning.at]
     for vm, lines in consoles.items():
         yield f"console of {vm}", _tail(lines, OUTPUT_LINES)
     lines = [
         f"{_precise_clock(entry.at)} {entry.kind:<9} {entry.text}"
         for entry in sorted(entries, key=lambda entry: entry.at - entry.clock_step_s)
     ]
-    yield f"time line of {lab.name}", _tail(lines, len(lines))
+    yield f"time line of {lab.connection.name}", _tail(lines, len(lines))
 
 
-def _disruption_lines(lab: Lab) -> list[str]:
+def _disruption_lines(lab: Lifetime) -> list[str]:
     try:
-        account = read_account(lab._checker, lab._client_results)
+        account = read_account(lab.check.process, lab.client_results)
     except LabError as error:
         return [f"The disruptions cannot be read: {error}."]
     ranked = sorted(account.disruptions, key=lambda each: (each.kind != "restart", -each.length_s))
@@ -72,17 +72,17 @@ def _disruption_lines(lab: Lab) -> list[str]:
     return lines + [f"{vm} may have had more: {why}" for vm, why in account.unobserved.items()]
 
 
-async def _consoles(lab: Lab) -> dict[str, list[str]]:
+async def _consoles(lab: Lifetime) -> dict[str, list[str]]:
     """Return what each Linux guest has printed since its last boot or reset."""
     try:
-        rows = await asyncio.wait_for(lab._api.get("/vms"), EVENTS_TIMEOUT_S)
+        rows = await asyncio.wait_for(lab.connection.api.get("/vms"), EVENTS_TIMEOUT_S)
     except (LabError, TimeoutError):
         return {}  # the time line says that the API is down
     addresses = {row["name"]: row["address"] for row in rows if row.get("ports")}
     if not addresses:
         return {}
     try:
-        observer = lab._find_site().observer()
+        observer = lab.connection.find_site().observer()
         try:
             lines = observer.ask("consoles", *addresses.values())
         finally:
@@ -92,12 +92,12 @@ async def _consoles(lab: Lab) -> dict[str, list[str]]:
     return {vm: lines[address] for vm, address in addresses.items()}
 
 
-def whole_consoles(lab: Lab) -> dict[str, str]:
+def whole_consoles(lab: Lifetime) -> dict[str, str]:
     """Return the whole log of each Linux guest's console, by a name for its file."""
-    if lab._has_folder and not (lab.logs.parent / "consoles").exists():
+    if lab.connection.has_folder and not (lab.connection.logs.parent / "consoles").exists():
         return {}
-    rows = linux_rows(lab._read_vms_now() or ())
-    observer = lab._find_site().observer()
+    rows = linux_rows(lab.connection.read_vms() or ())
+    observer = lab.connection.find_site().observer()
     try:
         logs = observer.ask("console-logs", json.dumps(rows))["logs"]
     except LabError as error:
@@ -107,21 +107,23 @@ def whole_consoles(lab: Lab) -> dict[str, str]:
     return {f"console-{quote(vm, safe=' ')[:200]}.txt": text for vm, text in logs.items()}
 
 
-async def _time_line(lab: Lab) -> list[Entry]:
+async def _time_line(lab: Lifetime) -> list[Entry]:
     entries: list[Entry] = []
     history = []
     try:
-        history = (await asyncio.wait_for(lab.run("fault", "list"), FAULTS_TIMEOUT_S))["history"]
+        history = (await asyncio.wait_for(lab.connection.run("fault", "list"), FAULTS_TIMEOUT_S))[
+            "history"
+        ]
     except (LabError, TimeoutError) as error:
         entries.append(_unreadable("faults", error))
     steady_offset_s = 0.0  # without events, any offset puts the faults in order
     try:
         async with timeouts.timeout(EVENTS_TIMEOUT_S):
-            steady_offset_s = (await lab._api.get("/status")).get("steady_offset_s")
-            for row in await lab._api.get("/log", limit=TIME_LINE_ROWS):
+            steady_offset_s = (await lab.connection.api.get("/status")).get("steady_offset_s")
+            for row in await lab.connection.api.get("/log", limit=TIME_LINE_ROWS):
                 text = f"{row['id']} {row['text']}"
                 entries.append(Entry(row["at"], row.get("clock_step_s", 0.0), row["level"], text))
-            for row in await lab._api.get("/attempts", limit=TIME_LINE_ROWS):
+            for row in await lab.connection.api.get("/attempts", limit=TIME_LINE_ROWS):
                 entries += _migration_entries(row)
     except (LabError, TimeoutError) as error:
         entries.append(_unreadable("events and migrations", error))
