@@ -42,6 +42,12 @@ class Declined:
     unknown_name: str | None = None
     """The node that does not exist."""
 
+    waits_for: str = ""
+    """The cluster's own work that stands in the way and ends by itself, if there is any.
+
+    The API holds the request while its refusal names such work: see `CoreClient.send`.
+    """
+
     @property
     def status(self) -> int:
         return self.other_status or self.code.status

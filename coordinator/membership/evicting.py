@@ -103,7 +103,7 @@ def check_evictable(state: CoreState, node: NodeName) -> Declined | None:
         return refusal
     if not row.is_committed or state.now < state.quiet_until:
         message = "The membership is changing: retry in a few seconds."
-        return Declined(ErrorCode.VIEW_PENDING, message)
+        return Declined(ErrorCode.VIEW_PENDING, message, waits_for="the change of membership")
     return assignment.check_quorum_without(state, node, evict=True)
 
 

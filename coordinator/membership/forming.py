@@ -282,7 +282,7 @@ def _check_reached(state: CoreState, row: ViewRow, body: JoinNode) -> Declined |
             f"Neither node {body.node} nor the coordinator reaches {names}: repair the network, "
             "or retry once the members that have failed are Down."
         )
-        return Declined(ErrorCode.VIEW_PENDING, message)
+        return Declined(ErrorCode.VIEW_PENDING, message, waits_for="the change of membership")
     message = (
         f"Node {body.node} cannot exchange heartbeats with {names}, so it was not added: make "
         "sure that a cluster network carries UDP between them in both directions, then add it "

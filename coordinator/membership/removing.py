@@ -84,7 +84,7 @@ def check_removable(state: CoreState) -> Declined | None:
     # Until then, the holder of a former witness may not have released it.
     if state.now < state.quiet_until + cache.timing.delay_s:
         message = "The votes have just changed: retry in a few seconds."
-        return Declined(ErrorCode.VIEW_PENDING, message)
+        return Declined(ErrorCode.VIEW_PENDING, message, waits_for="the change of membership")
     if cache.unclosed or state.validating is not None:
         blocker = "A migration is being cleaned up" if cache.unclosed else "A validation is running"
         return Declined(ErrorCode.CLUSTER_BUSY, f"{blocker}: retry when it has finished.")

@@ -190,7 +190,7 @@ def check_vote_change(
     row = state.cache.view
     if row is not None and (not row.is_committed or state.now < state.quiet_until):
         message = "The membership is changing: retry in a few seconds."
-        return Declined(ErrorCode.VIEW_PENDING, message)
+        return Declined(ErrorCode.VIEW_PENDING, message, waits_for="the change of membership")
     nodes = nodes - (nodes_awaiting_vote(state) - leased_members(state))
     retiring = {each.node for each in state.agents if each.supports(Capability.WITNESS_RETIREMENT)}
     for known in (*vote_configs(state), config):

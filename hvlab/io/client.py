@@ -17,16 +17,6 @@ NOT_FOUND, MISDIRECTED = 404, 421
 RETRYABLE_STATUSES = (MISDIRECTED, 503)
 """Statuses that mean nothing was done: another coordinator is the leader, or there is none yet."""
 
-VIEW_PENDING = "view-pending"
-"""A transient refusal: membership or votes have just changed."""
-
-VIEW_PENDING_TIMEOUT_FACTOR = 8
-"""VIEW_PENDING is retried for this multiple of the client's timeout."""
-
-FILES_REMAIN = "files-remain"
-FILES_REMAIN_TIMEOUT_S = 5.0
-"""A deleted VM's files are removed just after the answer, unless their volume is offline."""
-
 TAKEOVER_CODES = ("not-leader", "no-leader", "no-quorum", "stopping")
 TAKEOVER_TIMEOUT_FACTOR = 4
 """With several coordinators, TAKEOVER_CODES are retried for this multiple of the timeout."""
@@ -131,10 +121,6 @@ class ApiClient:
 
     def _retry_window_s(self, error: CliError) -> float:
         """Return how long to retry after `error`: 0 unless it is transient and had no effect."""
-        if error.code == VIEW_PENDING:
-            return VIEW_PENDING_TIMEOUT_FACTOR * self.timeout_s
-        if error.code == FILES_REMAIN:
-            return FILES_REMAIN_TIMEOUT_S
         if error.code in TAKEOVER_CODES and self.locator.has_choice:
             return TAKEOVER_TIMEOUT_FACTOR * self.timeout_s
         if isinstance(error, TlsFailed) and not self.locator.has_choice:

@@ -33,7 +33,7 @@ __tracebackhide__ = is_expected
 
 TRANSCRIPTS_MAX = 3
 PENDING_TIMEOUT_S = 60.0
-"""How long the next test waits for a call of the last one. A request waits for at most 20 s."""
+"""How long the next test waits for a call of the last one. A request waits for at most 30 s."""
 
 POLL_INTERVAL_S = 0.05
 

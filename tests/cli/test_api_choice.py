@@ -99,12 +99,13 @@ def test_request_that_definitely_had_no_effect_is_retried(api: FakeApi) -> None:
 
 
 @pytest.mark.parametrize("code", ["view-pending", "files-remain"])
-def test_request_is_retried_after_a_refusal_that_soon_passes(api: FakeApi, code: str) -> None:
-    api.respond("DELETE /nodes/node4", (409, error(code, "Ask again.")), (200, {}))
+def test_refusal_is_final_because_the_coordinator_has_waited(api: FakeApi, code: str) -> None:
+    api.respond("DELETE /nodes/node4", (409, error(code, "Still busy.")), (200, {}))
 
     result = call(api.url, "node", "evict", "node4", "--yes", timeout_s=5.0)
 
-    assert (result.code, result.out) == (EXIT_OK, "node4 was evicted.\n")
+    assert result.code == EXIT_FAILED
+    assert "Still busy" in result.err
 
 
 def test_write_rejected_by_a_follower_is_sent_to_the_leader(api: FakeApi) -> None:

@@ -73,7 +73,6 @@ def test_remove_releases_the_witness_and_disks_first(api: FakeApi) -> None:
     api.respond(
         "DELETE /cluster",
         *((409, error(code, "Not yet.")) for code in ("witness-remains", "disks-remain")),
-        (409, error("view-pending", "Not yet.")),
         (200, {"cluster": "C1"}),
     )
     api.respond("GET /nodes", (200, []))
@@ -92,7 +91,7 @@ def test_remove_releases_the_witness_and_disks_first(api: FakeApi) -> None:
     assert asked == [
         *("DELETE /clusters/C1/cluster", "PUT /clusters/C1/quorum"),
         *("DELETE /clusters/C1/cluster", "DELETE /clusters/C1/disks/6001"),
-        *("DELETE /clusters/C1/cluster", "DELETE /clusters/C1/cluster"),
+        "DELETE /clusters/C1/cluster",
     ]
 
 

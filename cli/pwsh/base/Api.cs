@@ -10,7 +10,7 @@ namespace Hvlab;
 public sealed class Api
 {
     const string Prefix = "/api/v1";
-    const double RetryTimeoutS = 3, TakeoverTimeoutS = 12, ViewPendingTimeoutS = 24;
+    const double RetryTimeoutS = 3, TakeoverTimeoutS = 12;
     const int FillTimeoutMs = 3_600_000;
     const int RetryIntervalMs = 100, BackgroundTimeoutMs = 5000, Misdirected = 421, Unavailable = 503;
 
@@ -154,7 +154,6 @@ public sealed class Api
 
     double RetryWindowS(HvlabException error, bool hasChoice) => error switch
     {
-        { Code: "view-pending" } => ViewPendingTimeoutS,
         { Code: "cluster-stopped" } => 0,
         { Code: "no-api" or "not-leader" or "no-leader" or "no-quorum" or "stopping" } when hasChoice => TakeoverTimeoutS,
         { Code: "no-quorum" } when headers != "" => 0,

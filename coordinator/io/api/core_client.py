@@ -19,15 +19,12 @@ from coordinator.requests import Accepted, Declined, Request, Response, Unknown
 from coordinator.resources import core_groups
 from coordinator.status.lookup import vms_near
 from coordinator.status.snapshot import Data, StatusSnapshot
-from coordinator.status.storage import disk_resource_state
 from coordinator.status.vm_table import CLUSTERED
-from coordinator.storage.vm import delete_cleanup, disk_images, move_cleanup
+from coordinator.storage.vm import disk_images, move_cleanup
 from coordinator.storage.vm.jobs import FillDisk
 from coordinator.storage.vm.vhds import RemoveVmDisk
-from coordinator.store.disk_rows import DiskState
 from coordinator.store.group_rows import KINDS
 from coordinator.txn.dry_run import DryRun
-from coordinator.txn.state import CoreState
 from coordinator.vms.create_request import CreateVm
 from coordinator.vms.drives import SetDrive
 from coordinator.vms.group_operations import MoveGroup, StartGroup
@@ -35,7 +32,7 @@ from coordinator.vms.lifecycle import DeleteVm, StartVm
 from coordinator.vms.reconfigure import MoveStoppedVm
 from protocol.error_codes import ErrorCode
 from protocol.io import timeouts
-from protocol.names import ResourceState, VmName
+from protocol.names import VmName
 from protocol.suggestions import unknown_name_message
 from protocol.vm_settings.drives import iso_path_problem
 
@@ -45,7 +42,7 @@ REQUEST_TIMEOUT_S = 60.0
 After that its outcome is reported as unknown.
 """
 
-EARLIER_WORK_TIMEOUT_S = move_cleanup.REUSE_GRACE_S + 10.0
+EARLIER_WORK_TIMEOUT_S = move_cleanup.REUSE_GRACE_S + 20.0
 EARLIER_WORK_POLL_S = 0.1
 
 APPLY_TIMEOUT_S = 10.0
@@ -102,26 +99,28 @@ class CoreClient:
             if not isinstance(response, Accepted):
                 return response
         try:
-            if isinstance(request, MigrateVm) and request.storage:  # its refusal would be logged
-                await self._await_earlier_work(request)
-            response = await self._ask_in_time(request)
-            may_wait = not isinstance(request, DryRun | MigrateVm)
-            if may_wait and _earlier_work(response):
-                await self._await_earlier_work(request)
+            if isinstance(request, DryRun):
                 response = await self._ask_in_time(request)
+            elif isinstance(request, MigrateVm):  # each of its refusals is recorded as an attempt
+                if request.storage:
+                    await self._ask_when_free(DryRun(request))
+                response = await self._ask_in_time(request)
+            else:
+                response = await self._ask_when_free(request)
         except TimeoutError:
             return TIMED_OUT
         if isinstance(response, Declined) and response.code in error_numbers.CODES:
             return error_numbers.as_specified(self.snapshot.state, request, response)
         return response
 
-    async def _await_earlier_work(self, request: Request) -> None:
-        """Wait while a removal of files, or a disk's handover, would get the request refused."""
+    async def _ask_when_free(self, request: Request) -> Response:
+        """Repeat a request while its refusal names work that it waits for. Clients do not."""
         deadline_s = asyncio.get_running_loop().time() + EARLIER_WORK_TIMEOUT_S
-        while code := _earlier_work(await self._ask_in_time(DryRun(request))):
-            is_late = asyncio.get_running_loop().time() >= deadline_s
-            if is_late or not _is_under_way(code, self.snapshot.state):
-                return
+        while True:
+            response = await self._ask_in_time(request)
+            is_waiting = isinstance(response, Declined) and response.waits_for
+            if not is_waiting or asyncio.get_running_loop().time() >= deadline_s:
+                return response
             await asyncio.sleep(EARLIER_WORK_POLL_S)
 
     def _fill_before(self, request: Request) -> FillDisk | None:
@@ -250,26 +249,6 @@ class CoreClient:
         """Return 503 if this coordinator is not leading: what it lacks may exist all the same."""
         waiting = self.snapshot.waiting
         return error(ErrorCode.NO_QUORUM, waiting) if waiting else None
-
-
-def _earlier_work(response: Response) -> str | None:
-    """Return the code of a refusal whose cause is work that the cluster does in the background."""
-    codes = (ErrorCode.FILES_REMAIN, ErrorCode.DISK_BUSY, ErrorCode.VOLUME_NOT_REACHED)
-    return response.code if isinstance(response, Declined) and response.code in codes else None
-
-
-def _is_under_way(code: str, state: CoreState) -> bool:
-    """Waiting does not help with a disk in maintenance, or files on a volume that is offline."""
-    if code == ErrorCode.FILES_REMAIN:
-        return not delete_cleanup.is_removal_held_up(state)
-    disks = state.cache.disks.values()
-    if code == ErrorCode.VOLUME_NOT_REACHED and any(
-        disk_resource_state(state, row) is ResourceState.ONLINE_PENDING for row in disks
-    ):
-        return True  # the nodes are reconnecting to a new owner
-    return any(
-        row.move_to or row.state in (DiskState.PENDING, DiskState.RELEASING) for row in disks
-    )
 
 
 def _may_fill_disk(request: Request) -> bool:

@@ -25,6 +25,9 @@ class Problem(Answered):
     lab_limit: bool | None = Field(
         None, exclude_if=_is_none, description="true if the cause is a limit that only hvlab has"
     )
+    waits_for: str | None = Field(
+        None, exclude_if=_is_none, description="the cluster's own work that has not ended in time"
+    )
     unknown_name: str | None = Field(
         None, exclude_if=_is_none, description="with `unknown-node`, the name that was given"
     )

@@ -124,6 +124,8 @@ def refusal_reply(refusal: Declined) -> Reply:
         problem["hresult"] = format_hresult(to_hresult(win32))
     if refusal.is_lab_limit:
         problem["lab_limit"] = True
+    if refusal.waits_for:
+        problem["waits_for"] = refusal.waits_for
     if refusal.unknown_name is not None:
         problem["unknown_name"] = refusal.unknown_name
     return Reply(refusal.status, {"error": problem})

@@ -7,7 +7,7 @@ from coordinator import preconditions
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
 from coordinator.requests import Declined, Request
-from coordinator.storage.disks import queries, quorum_disk
+from coordinator.storage.disks import queries, quorum_disk, waits
 from coordinator.storage.disks.owners import removal_writes
 from coordinator.storage.disks.states import transition
 from coordinator.storage.vm import group_disks
@@ -252,4 +252,4 @@ def disk_busy(row: DiskRow) -> Declined:
         f"{row.name} is {row.state.value}: wait until it is Online"
         f"{f' ({row.reason})' if row.reason else ''}."
     )
-    return Declined(ErrorCode.DISK_BUSY, message)
+    return Declined(ErrorCode.DISK_BUSY, message, waits_for=waits.handover_of(row))

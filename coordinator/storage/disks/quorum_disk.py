@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 
 from coordinator.eventlog import entries
 from coordinator.requests import Declined
-from coordinator.storage.disks import offline, queries
+from coordinator.storage.disks import offline, queries, waits
 from coordinator.store.disk_rows import DiskRow, DiskState, disk_key
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, WriteSet
@@ -97,7 +97,7 @@ def _check_unused(row: DiskRow) -> Declined | None:
             f"{row.name} is busy ({row.state.value}) or in maintenance mode: try again when it is "
             "available."
         )
-        return Declined(ErrorCode.DISK_BUSY, message)
+        return Declined(ErrorCode.DISK_BUSY, message, waits_for=waits.handover_of(row))
     return None
 
 

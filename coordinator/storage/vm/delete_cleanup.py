@@ -11,7 +11,7 @@ from typing import Any
 from coordinator.eventlog import entries
 from coordinator.eventlog.reconciliation import with_kept_files
 from coordinator.requests import Declined
-from coordinator.storage.disks import queries
+from coordinator.storage.disks import queries, waits
 from coordinator.storage.disks.states import is_owned_at
 from coordinator.storage.vm import evicted_children, move_cleanup, namesakes, usage
 from coordinator.store.disk_rows import DiskRow
@@ -70,30 +70,21 @@ def deleted_vms_on(state: CoreState, disk: DiskId) -> list[DeletedRow]:
     return sorted(state.cache.deleted_index.by_disk[disk], key=lambda deleted: deleted.name)
 
 
-def is_removal_held_up(state: CoreState) -> bool:
-    """Return whether files await their removal from a disk that is offline or in maintenance."""
-    orphaned = {row.disk for row in state.cache.orphaned_files.values()}
-    return any(
-        (row.maintenance or not row.is_served)
-        and (row.id in orphaned or deleted_vms_on(state, row.id))
-        for row in state.cache.disks.values()
-    )
-
-
 def check_name_reusable(state: CoreState, earlier: DeletedRow) -> Declined | None:
     """Return a refusal if a deleted VM's name cannot be reused yet.
 
     Disks that are no longer volumes are ignored.
     """
     rows = [queries.row_of(state, disk) for disk in earlier.files]
-    volumes = [row.volume for row in rows if row is not None and queries.has_files(row)]
+    volumes = [row for row in rows if row is not None and queries.has_files(row)]
     if not volumes:
         return None
     message = (
         f"Files of an earlier VM {earlier.name!r} are still being removed from "
-        f"{', '.join(volumes)}: wait until they are gone, or choose another name."
+        f"{', '.join(row.volume for row in volumes)}: wait until they are gone, or choose "
+        "another name."
     )
-    return Declined(ErrorCode.FILES_REMAIN, message)
+    return Declined(ErrorCode.FILES_REMAIN, message, waits_for=waits.removal_from(volumes))
 
 
 def check_no_pending_removals(state: CoreState, row: DiskRow) -> Declined | None:
@@ -108,7 +99,7 @@ def check_no_pending_removals(state: CoreState, row: DiskRow) -> Declined | None
         f"Files of deleted VMs ({', '.join(remaining)}) are still being removed from "
         f"{row.volume}: wait until they are gone."
     )
-    return Declined(ErrorCode.FILES_REMAIN, message)
+    return Declined(ErrorCode.FILES_REMAIN, message, waits_for=waits.removal_from([row]))
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterable, Iterator
 
 from coordinator.requests import Declined
-from coordinator.storage.disks import queries
+from coordinator.storage.disks import queries, waits
 from coordinator.storage.vm import move_cleanup, namesakes, requirements, usage
 from coordinator.store.disk_rows import DiskRow
 from coordinator.txn.state import CoreState
@@ -108,7 +108,7 @@ def check_path_free(
             f"Earlier files at {row.volume}/{path} are still being removed: wait until they are "
             "gone, or choose another path."
         )
-        return Declined(ErrorCode.FILES_REMAIN, message)
+        return Declined(ErrorCode.FILES_REMAIN, message, waits_for=waits.removal_from([row]))
     return None
 
 
@@ -164,4 +164,6 @@ def check_node_access(state: CoreState, node: NodeName, spec: VmSpec) -> Decline
         f"Node {node} cannot access {', '.join(spec.volumes)} (5142), where the VM has files: "
         "choose another node, or check its storage paths."
     )
-    return Declined(ErrorCode.VOLUME_NOT_REACHED, message)
+    return Declined(
+        ErrorCode.VOLUME_NOT_REACHED, message, waits_for=requirements.handover_for(state, spec)
+    )

@@ -85,7 +85,9 @@ def choose_agent(
         f"No connected node can work on the virtual disks of {', '.join(spec.volumes)}: wait "
         "until one reaches them. Agents of earlier releases cannot."
     )
-    return Declined(ErrorCode.VOLUME_NOT_REACHED, message)
+    return Declined(
+        ErrorCode.VOLUME_NOT_REACHED, message, waits_for=requirements.handover_for(state, spec)
+    )
 
 
 def begin(

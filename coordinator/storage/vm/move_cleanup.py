@@ -6,7 +6,7 @@ from typing import Any
 from coordinator.eventlog import entries
 from coordinator.eventlog.reconciliation import with_kept_files
 from coordinator.requests import Declined
-from coordinator.storage.disks import queries
+from coordinator.storage.disks import queries, waits
 from coordinator.storage.disks.states import is_owned_at
 from coordinator.storage.vm import namesakes, usage
 from coordinator.store.move_rows import OrphanedFilesRow, orphaned_files_key
@@ -107,7 +107,7 @@ def check_no_orphans(state: CoreState, vm: VmName, spec: VmSpec) -> Declined | N
                 f"Files of {vm} from an earlier move are still being removed from {volume}: wait"
                 " until they are gone."
             )
-            return Declined(ErrorCode.FILES_REMAIN, message)
+            return Declined(ErrorCode.FILES_REMAIN, message, waits_for=waits.removal_from([row]))
     return None
 
 

@@ -11,7 +11,7 @@ the disks from which the folder must be removed.
 import itertools
 
 from coordinator.requests import Declined
-from coordinator.storage.disks import queries
+from coordinator.storage.disks import queries, waits
 from coordinator.storage.vm import usage
 from coordinator.store.tombstones import DeletedRow
 from coordinator.txn.state import CoreState
@@ -84,7 +84,9 @@ def check_folder_free(state: CoreState, vm: VmName, spec: VmSpec) -> Declined | 
                     f"Files of an earlier VM {earlier.name!r} are still being removed from "
                     f"{volume}: wait until they are gone."
                 )
-                return Declined(ErrorCode.FILES_REMAIN, message)
+                return Declined(
+                    ErrorCode.FILES_REMAIN, message, waits_for=waits.removal_from([row])
+                )
     return None
 
 

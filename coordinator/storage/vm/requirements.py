@@ -13,7 +13,7 @@ from coordinator.preconditions import (
     source_unreachable,
 )
 from coordinator.requests import Declined
-from coordinator.storage.disks import fencing, queries
+from coordinator.storage.disks import fencing, queries, waits
 from coordinator.storage.disks.reconciled import awaits_reconciliation
 from coordinator.storage.vm import dependents, group_disks
 from coordinator.store.disk_rows import DiskRow, DiskState, disk_key
@@ -122,7 +122,8 @@ def choose_copier(state: CoreState, vm: VmRow, *specs: VmSpec) -> Agent | Declin
         if all(has_access(state, node, spec) for spec in (vm.spec, *specs)):
             return agent
     message = f"No connected node can reach the files of VM {vm.name}: wait until one can."
-    return Declined(ErrorCode.VOLUME_NOT_REACHED, message)
+    handover = handover_for(state, vm.spec, *specs)
+    return Declined(ErrorCode.VOLUME_NOT_REACHED, message, waits_for=handover)
 
 
 def next_transfer_number(state: CoreState) -> int:
@@ -284,6 +285,17 @@ def is_recovering(state: CoreState, row: DiskRow) -> bool:
     """Return whether a shared volume awaits a fence or an owner, or did so a moment ago."""
     unavailable_at = state.disk_unavailable_at.get(row.id, -math.inf)
     return queries.is_csv(row) and state.now < unavailable_at + RECONNECT_WAIT_S
+
+
+def handover_for(state: CoreState, *specs: VmSpec) -> str:
+    """Name the handover that keeps nodes from these VMs' volumes, if one is under way."""
+    for spec in specs:
+        for row in filter(None, rows_for(state, spec)):
+            if handover := waits.handover_of(row):
+                return handover
+            if row.is_served and is_recovering(state, row):
+                return f"the nodes' reconnection to the owner of {row.volume}"
+    return ""
 
 
 def check_source(state: CoreState, vm: VmRow) -> Declined | None:

@@ -107,7 +107,8 @@ def _idle_agent(state: CoreState, vm: VmRow, job: Job) -> Agent | Declined:
         agent = requirements.choose_copier(state, vm)
     elif only[0] is None or (only_agent := state.agents.by_node(only[0])) is None:
         message = f"The node with the files of VM {vm.name}, {only[0]}, is not connected."
-        return Declined(ErrorCode.VOLUME_NOT_REACHED, message)
+        handover = requirements.handover_for(state, vm.spec)
+        return Declined(ErrorCode.VOLUME_NOT_REACHED, message, waits_for=handover)
     else:
         agent = only_agent
     if isinstance(agent, Declined) or state.may_own(agent.node, agent.incarnation):

@@ -24,7 +24,6 @@ from lab.process.procfs import cpu_times
 from lab.topology.topology import Topology
 from protocol import migration_times
 from protocol.api.attempts import Attempt, Predicted, Round
-from protocol.error_codes import ErrorCode
 from protocol.event_ids import EventId
 from protocol.names import PAGE_BYTES, Step
 from protocol.timestamps import steady_at
@@ -265,8 +264,7 @@ class Testbed:
             for number in range(1, case.settings.vms + 1):
                 self.vms.append(first if number == 1 else f"{first}-{number}")
                 await self._import_disks(cluster, self.vms[-1], case)
-                create = partial(self._try_to_create, cluster, self.vms[-1], case)
-                await until("the files of the previous run were not removed", create)
+                await self._create(cluster, self.vms[-1], case)
         return cluster
 
     def _first_name(self, case: Case) -> str:
@@ -282,15 +280,6 @@ class Testbed:
             numbers = range(1, settings.disks + 1)
             self._imported = [f"{self.place.volumes[0]}/{name}/disk{n}.vhd" for n in numbers]
             await import_filled_disks(cluster, settings, self._imported)
-
-    async def _try_to_create(self, cluster: Cluster, name: str, case: Case) -> bool | None:
-        try:
-            await self._create(cluster, name, case)
-        except RequestRefused as refusal:
-            if refusal.code == ErrorCode.FILES_REMAIN:
-                return None
-            raise
-        return True
 
     async def _create(self, cluster: Cluster, name: str, case: Case) -> None:
         settings = case.settings

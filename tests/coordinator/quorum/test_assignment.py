@@ -199,6 +199,7 @@ def test_vote_change_is_refused_during_quiet_period() -> None:
     assert isinstance(world.ask(SetQuorum(NODES_DISK, DISK)), Accepted)
 
     assert refusal_of(world, SetQuorum(NODES, None)).code == "view-pending"
+    assert "membership" in refusal_of(world, SetQuorum(NODES, None)).waits_for
     world.after(TIMING.grant_expiry_s + 1)
     assert isinstance(world.ask(SetQuorum(NODES, None)), Accepted)
 

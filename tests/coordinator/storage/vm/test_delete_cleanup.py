@@ -4,7 +4,7 @@ import dataclasses
 
 from coordinator.requests import Accepted, Declined
 from coordinator.storage.disks.plans import MoveClusterDisk
-from coordinator.storage.vm.delete_cleanup import RecordFilesRemoved
+from coordinator.storage.vm.delete_cleanup import RecordFilesRemoved, check_name_reusable
 from coordinator.storage.volumes.plans import RemoveSharedVolume
 from coordinator.store.tombstones import DeletedRow
 from coordinator.vms.create_request import CreateVm
@@ -41,6 +41,17 @@ def test_failed_file_removal_is_retried() -> None:
     assert len(san.removed) == 1
     assert left(world).files == ()
     assert world.core.snapshot().volumes[0]["being_removed"] == []
+
+
+def test_refusal_waits_only_for_a_removal_that_can_go_on() -> None:
+    world, _, disk = with_deleted("it is busy")
+    create = CreateVm(SQL, on_volume(), A, True)
+
+    assert "Volume1" in world.ask(create).waits_for
+
+    disks = world.core.state.cache.disks
+    disks[disk] = dataclasses.replace(disks[disk], maintenance=True)
+    assert check_name_reusable(world.core.state, left(world)).waits_for == ""
 
 
 def test_pending_removal_blocks_name_reuse_and_volume_removal() -> None:
