@@ -29,12 +29,12 @@ CREATE_VM = (
 
 def check_other_user(project: Project) -> None:
     published = [urlsplit(url) for url in api_urls().split(",")]
-    apis = [(url.hostname, url.port) for url in published]
+    apis = [(url.hostname or "", url.port or 0) for url in published]
     for name in project.topology.all_coordinators:
         apis.append((_addresses(name)[network(OPERATORS)], DEFAULT_PORTS.api))
-    for address in apis:
-        reply = ask(_socket(), address, CREATE_VM)
-        expect(f"the answer to another user at {address}", reply[:12], b"HTTP/1.1 401")
+    for api in apis:
+        reply = ask(_socket(), api, CREATE_VM)
+        expect(f"the answer to another user at {api}", reply[:12], b"HTTP/1.1 401")
 
     ports = {member.name: CLIENT_PORT for member in members(project.topology)}
     if project.topology.san is not None:

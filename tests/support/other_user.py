@@ -20,17 +20,19 @@ socket.send_fds(socket.socket(fileno=0), [b"x"], [made.fileno()])
 needs_other_user = pytest.mark.skipif(os.geteuid() != 0, reason="acting as another user needs root")
 
 
-def other_users_socket(uid=NOBODY):
+def other_users_socket(uid: int = NOBODY) -> socket.socket:
     """Return a TCP socket that a child process has created as the user `uid`."""
     ours, theirs = socket.socketpair()
     with ours, theirs:
         subprocess.run(
-            [sys.executable, "-IS", "-c", _SEND_SOCKET, str(uid)], stdin=theirs, check=True
+            [sys.executable, "-IS", "-c", _SEND_SOCKET, str(uid)], stdin=theirs.fileno(), check=True
         )
         return socket.socket(fileno=socket.recv_fds(ours, 1, 1)[1][0])
 
 
-def ask(sock, address, request, source=None):
+def ask(
+    sock: socket.socket, address: tuple[str, int], request: bytes, source: str | None = None
+) -> bytes:
     """Send `request`, close `sock`, and return the start of the reply: empty if turned away."""
     with sock:
         sock.settimeout(WITHIN_S)
