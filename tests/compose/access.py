@@ -15,7 +15,7 @@ from lab.containers.stores import CLIENT_PORT, members
 from lab.net.fabric.layout import DEFAULT_PORTS
 from lab.net.netns.naming import OPERATORS
 from lab.topology.san import SAN
-from tests.compose.clients import ECHO_PORT, WEB
+from tests.compose.clients import REDIS_PING, REDIS_PORT, WEB
 from tests.compose.project import Project, expect
 from tests.support.other_user import ask, other_users_socket
 
@@ -50,9 +50,10 @@ def check_other_user(project: Project) -> None:
     expect("whether the probe reaches the console", is_reached, True)
 
     proxy = _addresses(WEB)[network(OPERATORS)]
-    for port, expected in ((HTTP_PORT, b"HTTP/"), (ECHO_PORT, b"")):
-        reply = ask(_socket(), (proxy, port), b"GET / HTTP/1.0\r\n\r\n")
-        expect(f"the answer to another user at port {port} of {WEB}", reply[:5], expected)
+    reply = ask(_socket(), (proxy, HTTP_PORT), b"GET / HTTP/1.0\r\n\r\n")
+    expect(f"the answer at the published port of {WEB}", reply[:5], b"HTTP/")
+    reply = ask(_socket(), (proxy, REDIS_PORT), REDIS_PING)
+    expect(f"the answer to another user at the Redis port of {WEB}", reply, b"")
 
     routes = Path("/proc/net/route").read_text(encoding="ascii").split()
     routed = [

@@ -18,9 +18,10 @@ from tests.compose.project import TIMEOUT_S, Project, expect
 
 WEB = "web01"
 LINUX = "linux01"
-ECHO_PORT = 7
+REDIS_PORT = 6379
 """A port of the VM that is not published."""
 
+REDIS_PING = b"*1\r\n$4\r\nPING\r\n"
 MIGRATIONS = 10
 LOAD_FILE = "compose.load.yaml"
 LOAD_ERROR = re.compile(r"\[\d+\]\s+Get |\[(?!200)\d+\]\s+\d+ responses")
@@ -30,11 +31,11 @@ import sys, urllib.request
 opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 print(opener.open(f"http://{sys.argv[1]}/", timeout=60).status)
 """
-ECHO = f"""
+PING = f"""
 import socket, sys
-link = socket.create_connection((sys.argv[1], {ECHO_PORT}), timeout=60)
-link.sendall(b"x")
-print(link.recv(1).decode())
+link = socket.create_connection((sys.argv[1], {REDIS_PORT}), timeout=60)
+link.sendall({REDIS_PING!r})
+print(link.makefile().readline())
 """
 
 
@@ -49,7 +50,7 @@ async def check_host(project: Project) -> None:
         project.hvlab("migrate", WEB)
         expect("the answer on the same connection", _get(connection), 200)
     _expect_answer_by_name(project, WEB)
-    expect("the echo of a port that is not published", _run_client(project, ECHO, WEB), "x")
+    expect("the answer at a port that is not published", _run_client(project, PING, WEB), "+PONG")
     project.note(f"a container reaches {WEB}, and the host's connection survives its migration")
 
 
