@@ -11,12 +11,12 @@ DEPTH_MAX = 32
 
 def parse_json(text: str) -> Any:
     """Like `json.loads`, but every problem is a `ValueError`, and a repeated key is one."""
-    if _is_too_deep(text):
+    if is_too_deep(text):
         raise ValueError(f"nested too deeply: the limit is {DEPTH_MAX} levels")
     return json.loads(text.removeprefix("\ufeff"), object_pairs_hook=_unique_keys)
 
 
-def _is_too_deep(text: str) -> bool:
+def is_too_deep(text: str) -> bool:
     """Return whether JSON text nests more than `DEPTH_MAX` levels, without parsing it."""
     if text.count("[") + text.count("{") <= DEPTH_MAX:
         return False

@@ -40,6 +40,7 @@ from protocol.auth.io import authenticator as cluster_auth
 from protocol.auth.io.authenticator import FailureLog
 from protocol.auth.secret import ClusterSecret
 from protocol.errors import Refused, StoreError
+from protocol.io.atomic_file import replace_file
 from protocol.io.clock import boot_id, boottime, wall_offset_s
 from protocol.io.link import serve_links
 from protocol.io.local_addresses import (
@@ -340,9 +341,7 @@ def _instance_id(folder: Path) -> str:
     path = folder / INSTANCE_ID
     try:
         if not path.exists():
-            temporary = path.with_suffix(".new")
-            temporary.write_text(uuid.uuid4().hex, encoding="ascii")
-            temporary.replace(path)
+            replace_file(path, uuid.uuid4().hex)
         return path.read_text(encoding="ascii").strip()
     except (OSError, UnicodeDecodeError) as exc:
         raise Refused(f"cannot create or read {path}: {exc}") from exc

@@ -29,7 +29,6 @@ from lab.containers.compose_yaml import Document
 from lab.deploy.applied import describe_problems, read_applied, write_held_back
 from lab.deploy.cluster_remedies import eviction
 from lab.deploy.remedy import ONLY_NEW_LAB
-from lab.process.home import replace_file
 from lab.topology.changes import Change, Kind, compare, settings_of
 from lab.topology.marked_yaml import FILE_BYTES_MAX
 from lab.topology.topology import (
@@ -38,6 +37,7 @@ from lab.topology.topology import (
     dump_topology,
     parse_topology,
 )
+from protocol.io.atomic_file import replace_file
 from protocol.io.text_file import read_text_file
 from protocol.windows.personalities import Personality
 

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from lab.common.errors import LabError
-from lab.process.home import replace_file
+from protocol.io.atomic_file import replace_file
 from protocol.json_text import parse_json
 
 if TYPE_CHECKING:  # slow to import, and `hvlab status` does without them

@@ -25,6 +25,7 @@ from lab.faults.scope import HealScope
 from lab.process.home import FAULT_LIST, LabRecord, find_record, locked
 from lab.process.procfs import Process, boot_id, is_running, stat
 from lab.topology.constants import SAN
+from protocol.io.atomic_file import SHARED_MODE, replace_file
 from protocol.io.clock import boottime, wall_offset_s
 
 LOCK_TIMEOUT_S = 60.0
@@ -243,9 +244,7 @@ class ActiveFaults:
             finally:
                 listing.prune(boottime())
                 if (text := json.dumps(listing.dump())) != before:
-                    temporary = self._path.with_suffix(".new")
-                    temporary.write_text(text, encoding="utf-8")
-                    temporary.replace(self._path)
+                    replace_file(self._path, text, mode=SHARED_MODE, is_durable=False)
 
     @contextlib.asynccontextmanager
     async def _locked(self) -> AsyncIterator[None]:

@@ -6,7 +6,6 @@ once, so running this again changes the command lines and renews the certificate
 
 import datetime
 import json
-import os
 import secrets
 import shlex
 from collections.abc import Callable, Mapping
@@ -23,6 +22,7 @@ from lab.hosts.manifest import Manifest
 from lab.topology.hosts import ADMIN
 from lab.topology.san import witness_lun
 from lab.topology.topology import Topology
+from protocol.io.atomic_file import replace_file
 from protocol.io.text_file import read_text_file
 from protocol.io.tls import CA_VARIABLE
 from protocol.tokens import TOKEN_VARIABLE
@@ -215,10 +215,4 @@ def write_private(path: Path, content: bytes) -> None:
     for folder in reversed(path.parents):
         if not folder.is_dir():
             folder.mkdir(mode=0o700)
-    temporary = path.with_name(f".{path.name}.new")
-    temporary.unlink(missing_ok=True)
-    with open(temporary, "xb", opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
-        file.write(content)
-        file.flush()
-        os.fsync(file.fileno())
-    temporary.replace(path)
+    replace_file(path, content)

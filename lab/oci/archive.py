@@ -4,43 +4,22 @@ Docker's format has a manifest.json, and the OCI layout an index.json. Docker 25
 both. The archive and each layer may be compressed.
 """
 
-import bz2
-import gzip
 import hashlib
-import lzma
 import tarfile
-import zlib
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import IO, Any
+from typing import IO
 
-import zstandard
 from pydantic import BaseModel, Field, TypeAdapter, ValidationError
 
 from lab.oci.config import PLATFORM, ImageConfig
 from lab.oci.tree import BadImage
+from protocol.io import compressed
 
 SAVE_AGAIN = "write it again with docker save -o FILE IMAGE"
-DAMAGE = (
-    tarfile.TarError,
-    EOFError,
-    gzip.BadGzipFile,
-    zlib.error,
-    lzma.LZMAError,
-    zstandard.ZstdError,
-)
-"""What the libraries raise for a truncated or corrupted file."""
-
+DAMAGE = (tarfile.TarError, *compressed.DAMAGE)
 JSON_BYTES_MAX = 4 << 20
 MEMBERS_MAX = 10_000
-_DECOMPRESSORS: dict[bytes, Callable[..., Any]] = {
-    b"\x1f\x8b\x08": gzip.open,
-    b"BZh": bz2.open,
-    b"\xfd7zXZ\0": lzma.open,
-    b"\x28\xb5\x2f\xfd": zstandard.open,
-    # zstd may begin with a skippable frame, which has one of 16 magic numbers (RFC 8878).
-    **{bytes([first, 0x2A, 0x4D, 0x18]): zstandard.open for first in range(0x50, 0x60)},
-}
 _NAME_ANNOTATIONS = ("io.containerd.image.name", "org.opencontainers.image.ref.name")
 
 
@@ -94,17 +73,6 @@ def _for_oldest_processor(images: list[SavedImage]) -> list[SavedImage]:
         return images
     lowest = min(image.variant for image in images)
     return [image for image in images if image.variant == lowest]
-
-
-def decompressed(file: IO[bytes]) -> IO[bytes]:
-    """Return a reader of the file's plain content: the file itself, unless it is compressed."""
-    head = file.read(6)
-    file.seek(0)
-    for magic, open_reader in _DECOMPRESSORS.items():
-        if head.startswith(magic):
-            reader: IO[bytes] = open_reader(file)
-            return reader
-    return file
 
 
 class Archive:

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import IO
 
 from cli.docker_commands import FOLDER_VARIABLE
-from lab.oci.archive import DAMAGE, SAVE_AGAIN, Archive, SavedImage, decompressed
+from lab.oci.archive import DAMAGE, SAVE_AGAIN, Archive, SavedImage
 from lab.oci.cache_limit import IMAGE_NAME, mark_used, read_limit_bytes, trim_cache
 from lab.oci.config import describe
 from lab.oci.ext4 import write_file_system
@@ -23,6 +23,7 @@ from lab.oci.layers import CHUNK_BYTES, IMAGE_BYTES_MAX, UnpackedLayers
 from lab.oci.tree import BadImage
 from linux_image.io.cache import Note, print_note
 from protocol.container_image import DESCRIPTION_FILE, DISK_FILE, ContainerImage
+from protocol.io.compressed import decompressed
 from protocol.io.image_claims import CLAIMS_FOLDER
 from protocol.io.user_cache import NoCache, cache_folder, locked
 from protocol.records import to_plain

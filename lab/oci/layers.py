@@ -9,9 +9,9 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import IO
 
-from lab.oci.archive import decompressed
 from lab.oci.config import ID_MAX
 from lab.oci.tree import Attributes, BadImage, Tree
+from protocol.io.compressed import decompressed
 from protocol.units import exact_size
 
 IMAGE_BYTES_MAX = 32 << 30

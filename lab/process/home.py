@@ -39,6 +39,7 @@ from typing import Any, TypeVar
 
 from lab.common.errors import LabError, LabExists, LabRunning, NoSuchLab, UnknownNode
 from lab.process.procfs import Process, boot_id, is_running
+from protocol.io.atomic_file import replace_file
 from protocol.json_text import parse_json
 from protocol.naming import resolve
 
@@ -373,17 +374,6 @@ def write_record(record: LabRecord) -> None:
     if not record.endpoints:
         del data["endpoints"]  # 0.1.0 refuses keys that it does not know
     replace_file(record.state_dir / "lab.json", json.dumps(data, indent=1))
-
-
-def replace_file(path: Path, text: str) -> None:
-    """Replace a private file atomically."""
-    temporary = path.with_name(f"{path.name}.new")
-    with temporary.open("w", encoding="utf-8") as file:
-        os.fchmod(file.fileno(), 0o600)
-        file.write(text)
-        file.flush()
-        os.fsync(file.fileno())
-    temporary.replace(path)
 
 
 def update_record(record: LabRecord, change: Callable[[LabRecord], LabRecord]) -> LabRecord:

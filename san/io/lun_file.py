@@ -12,6 +12,7 @@ from pathlib import Path
 from types import TracebackType
 
 from protocol.errors import ClusterError
+from protocol.io.atomic_file import replace_file
 from protocol.iscsi.digests import Buffer
 from san.medium import Failure, MediumFailed
 from san.reservation_record import BadRecord, ReservationRecord, read_record, write_record
@@ -271,16 +272,7 @@ def _skip_bytes(views: list[memoryview], count: int) -> list[memoryview]:
 
 
 def _replace(path: Path, content: bytes) -> None:
-    fresh = path.with_name(path.name + ".new")
-    descriptor = os.open(fresh, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)
-    try:
-        rest = memoryview(content)
-        while rest:
-            rest = rest[os.write(descriptor, rest) :]
-        os.fsync(descriptor)
-    finally:
-        os.close(descriptor)
-    fresh.replace(path)
+    replace_file(path, content)
     _sync_folder(path.parent)
 
 

@@ -7,6 +7,7 @@ whose cable it has pulled, in a file in the node's state folder.
 from collections.abc import Collection
 from pathlib import Path
 
+from protocol.io.atomic_file import SHARED_MODE, replace_file
 from protocol.names import NetworkName
 
 FILE_NAME = "no-carrier"
@@ -25,6 +26,4 @@ def write_no_carrier(state_folder: Path, networks: Collection[str]) -> None:
     if not networks:
         path.unlink(missing_ok=True)
         return
-    temporary = path.with_suffix(".new")
-    temporary.write_text("\n".join(sorted(networks)), encoding="utf-8")
-    temporary.replace(path)
+    replace_file(path, "\n".join(sorted(networks)), mode=SHARED_MODE, is_durable=False)

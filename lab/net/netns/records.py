@@ -18,6 +18,7 @@ from agent.network.io.carrier import write_no_carrier
 from lab.net.netns.cuts import Cut, host_cuts
 from lab.net.netns.naming import Names
 from lab.process.home import Home
+from protocol.io.atomic_file import SHARED_MODE, replace_file
 
 MARK_DIGITS = 12
 
@@ -95,6 +96,4 @@ def write_cuts(state_dir: Path, active: tuple[Cut, ...]) -> None:
 
 
 def _write_atomically(path: Path, data: object) -> None:
-    temporary = path.with_suffix(".json.new")
-    temporary.write_text(json.dumps(data), encoding="utf-8")
-    temporary.replace(path)
+    replace_file(path, json.dumps(data), mode=SHARED_MODE, is_durable=False)

@@ -6,9 +6,7 @@ omitted.
 """
 
 import dataclasses
-import itertools
 import json
-import re
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
@@ -16,9 +14,10 @@ from typing import Annotated, Any, ClassVar, Literal, TypeVar
 
 from pydantic import FailFast, TypeAdapter, ValidationError
 
+from protocol.json_text import DEPTH_MAX, is_too_deep
+
 RECORD_BYTES_MAX = 2**30
 LINE_CHARS_MAX = 2**20
-DEPTH_MAX = 32
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -517,7 +516,7 @@ def read_record(text: Iterable[str]) -> Record:
             raise InvalidRecord(
                 f"line {number} is too long: the limit is {LINE_CHARS_MAX:,} characters"
             )
-        if _is_too_deep(raw):
+        if is_too_deep(raw):
             raise InvalidRecord(
                 f"line {number} is nested too deeply: the limit is {DEPTH_MAX} levels"
             )
@@ -530,15 +529,6 @@ def read_record(text: Iterable[str]) -> Record:
     if not lines:
         raise InvalidRecord("it is empty")
     return Record(lines)
-
-
-def _is_too_deep(raw: str) -> bool:
-    """Return whether JSON text nests more than `DEPTH_MAX` levels, without parsing it."""
-    if raw.count("[") + raw.count("{") <= DEPTH_MAX:
-        return False
-    outside_strings = re.sub(r'"(?:[^"\\]|\\.)*+"?', "", raw)
-    steps = (1 if char in "[{" else -1 for char in outside_strings if char in "[]{}")
-    return any(depth > DEPTH_MAX for depth in itertools.accumulate(steps))
 
 
 def _parse_line(raw: str, number: int) -> Line:

@@ -1,16 +1,13 @@
 """Reads and writes trace files, which may be compressed with gzip or xz."""
 
-import contextlib
 import gzip
 import json
 import lzma
 import os
-import zlib
-from collections.abc import Callable
 from pathlib import Path
-from typing import Any
 
 from protocol.errors import Refused
+from protocol.io.compressed import DAMAGE, decompressed
 from protocol.io.text_file import decode_text
 from protocol.json_text import parse_json
 from protocol.names import PAGE_BYTES, VmSpec
@@ -20,7 +17,6 @@ from protocol.workload import BUILTIN_TRACES
 
 FILE_BYTES_MAX, QUICK_BYTES_MAX = 64 * MIB, 2 * MIB
 BUILTIN_FOLDER = Path(__file__).parent.parent / "builtin"
-_DECOMPRESSORS: dict[bytes, Callable[..., Any]] = {b"\x1f\x8b": gzip.open, b"\xfd7": lzma.open}
 
 
 class TooLarge(ValueError):
@@ -30,11 +26,10 @@ class TooLarge(ValueError):
 def read_text(path: Path, bytes_max: int = FILE_BYTES_MAX) -> str:
     """Return the text of a trace or CSV file, decompressed. Raises OSError or ValueError."""
     with path.open("rb") as file:
-        decompress = _DECOMPRESSORS.get(file.peek(2)[:2], contextlib.nullcontext)
         try:
-            with decompress(file) as plain:
+            with decompressed(file) as plain:
                 content = plain.read(bytes_max + 1)
-        except (EOFError, zlib.error, lzma.LZMAError, gzip.BadGzipFile) as error:
+        except DAMAGE as error:
             raise ValueError(f"it is damaged or incomplete ({error})") from None
     if len(content) > bytes_max:
         raise TooLarge(f"it is too large: the limit is {exact_size(bytes_max)} of text")

@@ -4,6 +4,7 @@ import json
 from pathlib import Path
 
 from protocol.disks import RootFolderProblem, VolumeStatus
+from protocol.io.atomic_file import SHARED_MODE, replace_file
 from protocol.names import VolumeName
 
 STATUS_FILE = "volume.json"
@@ -68,9 +69,7 @@ class VolumeFolders:
         folder = self._base / self.root / status.volume
         try:
             folder.mkdir(mode=0o700, exist_ok=True)
-            temp_path = folder / f".{STATUS_FILE}"
-            temp_path.write_text(content)
-            temp_path.replace(folder / STATUS_FILE)
+            replace_file(folder / STATUS_FILE, content, mode=SHARED_MODE, is_durable=False)
         except OSError as error:
             self.error = RootFolderProblem.FAILED
             self.error_text = f"{folder} could not be created: {error.strerror}."

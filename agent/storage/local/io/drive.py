@@ -29,6 +29,7 @@ from agent.storage.errors import (
     StaleEpoch,
     WrongKind,
 )
+from protocol.io.atomic_file import replace_file
 from protocol.naming import file_key
 
 Names = tuple[str, ...]
@@ -276,9 +277,7 @@ class Drive:
             for name, file_epochs in {**self._epochs, key: epochs}.items()
             if file_epochs
         }
-        temporary = self._epochs_path.with_suffix(".new")
-        _write_file(temporary, json.dumps(stored).encode())
-        temporary.replace(self._epochs_path)
+        replace_file(self._epochs_path, json.dumps(stored))
         self._epochs[key] = epochs
         if not epochs:
             del self._epochs[key]

@@ -5,6 +5,7 @@ import hashlib
 from collections.abc import Collection
 from pathlib import Path
 
+from protocol.io.atomic_file import SHARED_MODE, replace_file
 from protocol.names import VmSpec
 
 
@@ -33,7 +34,6 @@ class ListenedPorts:
             return
         with contextlib.suppress(OSError):  # the disk is full, and the next call tries again
             self._path.parent.mkdir(mode=0o700, exist_ok=True)
-            temporary = self._path.with_suffix(".new")
-            temporary.write_text(" ".join([self._digest, *map(str, ports)]), encoding="ascii")
-            temporary.replace(self._path)
+            text = " ".join([self._digest, *map(str, ports)])
+            replace_file(self._path, text, mode=SHARED_MODE, is_durable=False)
             self._written = ports

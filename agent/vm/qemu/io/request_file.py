@@ -5,6 +5,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from agent.vm.qemu.requests import LabRequests
+from protocol.io.atomic_file import SHARED_MODE, replace_file
 from protocol.records import from_plain, to_plain
 from protocol.vm_switch import GUEST_REQUESTS
 
@@ -22,7 +23,6 @@ def read_requests(folder: Path) -> LabRequests:
 def write_requests(folder: Path, changed: LabRequests) -> int:
     """Replace the file, and return its new revision. Callers must take turns."""
     revision = changed.revision + 1
-    temporary = folder / f"{GUEST_REQUESTS}.new"
-    temporary.write_text(json.dumps(to_plain(replace(changed, revision=revision))), "utf-8")
-    temporary.replace(folder / GUEST_REQUESTS)
+    text = json.dumps(to_plain(replace(changed, revision=revision)))
+    replace_file(folder / GUEST_REQUESTS, text, mode=SHARED_MODE, is_durable=False)
     return revision
