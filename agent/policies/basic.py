@@ -139,7 +139,7 @@ class Downtime(Policy):
 
 @dataclass(frozen=True)
 class PostCopyAfter(Policy):
-    """Switches to post-copy after `rounds` rounds, unless the downtime target is met first.
+    """Switches to post-copy after `rounds` rounds, also if the rest would fit into the pause.
 
     With 0 rounds it is pure post-copy (Hines and Gopalan, VEE 2009).
     """
@@ -157,8 +157,6 @@ class PostCopyAfter(Policy):
         return PostCopy("Pure post-copy: all pages follow after the switchover.")
 
     def decide(self, seen: Seen) -> Decision:
-        if stop := short_enough(seen, seen.downtime_s):
-            return Stop(f"Pre-copy was enough, so post-copy was not used. {stop.reason}")
         if len(seen.rounds) >= self.rounds:
             rounds = "1 round" if self.rounds == 1 else f"{self.rounds} rounds"
             return PostCopy(

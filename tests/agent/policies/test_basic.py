@@ -13,10 +13,12 @@ def test_pre_copy_ends_when_what_is_left_travels_in_the_allowed_blackout() -> No
 
     for policy in (Windows2008R2(), Downtime()):
         assert policy.decide(enough) == Stop("The remaining 50 pages can be sent within 50.0 ms.")
-    assert PostCopyAfter().decide(enough) == Stop(
-        "Pre-copy was enough, so post-copy was not used. "
-        "The remaining 50 pages can be sent within 50.0 ms."
-    )
+
+
+def test_post_copy_is_used_also_if_pre_copy_would_be_enough() -> None:
+    enough = three(a_round(0, 1000, left=50))
+
+    assert isinstance(PostCopyAfter().decide(enough), PostCopy)
 
 
 def test_2008_r2_continues_even_if_dirty_set_grows() -> None:
