@@ -16,7 +16,7 @@ networks: {lan: {subnet: 10.0.1.0/24, gateway: true}}
 nodes: {node1: {}, node2: {}, node3: {}}
 vms:
   always: {memory: 1MiB, node: node3, ha: false, start: false, start_action: Start}
-  never: {memory: 1MiB, node: node3, ha: false, start_action: Nothing}
+  never: {memory: 1MiB, node: node3, ha: false, start_action: Nothing, stop_action: TurnOff}
 """
 STEPS_PER_S = 1000
 
@@ -39,7 +39,7 @@ def test_start_action_follows_a_restart_of_the_node_but_not_of_its_service(cli):
     wait_for(lambda: state_of(cli, "never"), lambda state: state == "Running")
     assert state_of(cli, "always") == "Off"
 
-    cli.run("power", "restart", "node3", apart=True)
+    cli.data("power", "restart", "node3", apart=True)
 
     wait_for(lambda: state_of(cli, "always"), lambda state: state == "Running")
     wait_for(lambda: cli.data("vm", "show", "never")["wish"], lambda wish: wish == "off")
