@@ -132,6 +132,8 @@ def share_fork_server(config: pytest.Config) -> None:
     if not config.stash.get(HAS_FORK_SERVER, False):
         config.stash[HAS_FORK_SERVER] = True
         keep_until_exit(config, use_fork_server())
+        # libuv keeps a pipe from its first loop on, which must not count as a test's leak.
+        uvloop.new_event_loop().close()
 
 
 def pytest_collection() -> None:

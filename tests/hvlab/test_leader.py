@@ -39,6 +39,9 @@ class Coordinators:
         passed_s = now() - self.lost_at
         return "c1" if passed_s < 3 else None if passed_s < TAKEOVER_S else "c3"
 
+    async def find_token(self, url, error):
+        return False
+
     async def request(self, url, method, path, params, body, on_connected=lambda: None):
         if method != "GET" and self.loss_at_write and not self.loss:
             self.lose(self.loss_at_write)
