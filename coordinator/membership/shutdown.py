@@ -22,7 +22,7 @@ from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import PART_ROWS, InternalPlan, WriteSet
 from protocol.error_codes import ErrorCode
-from protocol.names import NodeName
+from protocol.names import Incarnation, NodeName
 
 STOPPED_MESSAGE = "The cluster is stopped: start it with `hvlab cluster start` or Start-Cluster."
 IGNORED = "the cluster was started with IgnorePersistentState"
@@ -42,6 +42,20 @@ def run_state(state: CoreState) -> RunState:
     needs_cluster = True in cache.vm_index.live_by_clustered or cache.vm_index.live_by_volume.keys()
     is_busy = needs_cluster or any(row.is_served for row in cache.disks.values())
     return RunState.STOPPING if is_busy else RunState.STOPPED
+
+
+def has_ended_while_stopped(state: CoreState, node: NodeName, incarnation: Incarnation) -> bool:
+    """Return whether a member went away while no node ran the service, which is no failure.
+
+    Its removal from the view takes some seconds, so the cluster may have been started by then.
+    """
+    cluster = state.cache.cluster
+    if run_state(state) is RunState.STOPPED:
+        return True
+    if cluster is None or cluster.started_at is None or incarnation not in cluster.absent_at_start:
+        return False
+    heard_at = state.last_heard(node, incarnation)
+    return heard_at is None or heard_at <= cluster.started_at
 
 
 @dataclass(frozen=True, slots=True)
@@ -115,7 +129,15 @@ def _start_up(
 
     if (part := _left_offline(state, reason_for)) is not None:
         return part
-    running = replace(cluster, stopped=False, started=(), started_at=state.steady)
+    members = () if state.committed_view is None else state.committed_view.members
+    absent = tuple(
+        member.incarnation
+        for member in members
+        if state.agents.by_incarnation(member.node, member.incarnation) is None
+    )
+    running = replace(
+        cluster, stopped=False, started=(), started_at=state.steady, absent_at_start=absent
+    )
     return WriteSet(
         puts=((CLUSTER, running.data()), *_node_puts(state, nodes)),
         log_entries=(entries.cluster_started(cluster.name, tuple(sorted(nodes))),),

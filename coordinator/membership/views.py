@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 
 from coordinator.eventlog import entries
 from coordinator.membership import dropouts, joining, links
-from coordinator.membership.shutdown import RunState, run_state
+from coordinator.membership.shutdown import has_ended_while_stopped
 from coordinator.membership.stopping import leave_cause
 from coordinator.networks.networks import as_member
 from coordinator.quorum import arbitration, majority, service
@@ -270,9 +270,13 @@ class CommitView(InternalPlan):
         if row is None or row.view.number != self.number or not can_commit(core_state):
             return None
         before = set() if row.held is None else {m.incarnation for m in row.held.members}
-        gone = [out for out in row.dropped if out.incarnation in before]
-        if run_state(core_state) is RunState.STOPPED:  # no node runs the service, so none can fail
-            gone = [dropped_for(core_state, out, DropCause.CLUSTER_STOPPED) for out in gone]
+        gone = [
+            dropped_for(core_state, out, DropCause.CLUSTER_STOPPED)
+            if has_ended_while_stopped(core_state, out.node, out.incarnation)
+            else out
+            for out in row.dropped
+            if out.incarnation in before
+        ]
         log_entries = [_removal_entry(core_state, out, self.number) for out in gone]
         cut_off = (out.node for out in gone if out.cause.is_cut_off)
         log_entries += service.entries_for_removal(core_state, cut_off)

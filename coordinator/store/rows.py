@@ -114,6 +114,9 @@ class ClusterRow(Record):
     started_at: float | None = None
     """When an operator last started the stopped cluster."""
 
+    absent_at_start: tuple[Incarnation, ...] = ()
+    """The members' incarnations that were not connected then. They may have ended meanwhile."""
+
     keeps_offline: bool = False
     """The cluster started with IgnorePersistentState; not all groups are marked offline yet."""
 

@@ -13,7 +13,7 @@ REASONS = {
     DropCause.STOPPED: "an operator has stopped it",
     DropCause.EVICTED: "an operator has evicted it",
     DropCause.QUARANTINED: "it is quarantined",
-    DropCause.CLUSTER_STOPPED: "the cluster is stopped",
+    DropCause.CLUSTER_STOPPED: "the cluster was stopped",
 }
 
 

@@ -158,3 +158,30 @@ def test_quorum_can_be_lost_while_vms_are_still_stopping():
     world.after(3 * DETECTED_S)
 
     assert EventId.QUORUM_LOST in world.events()
+
+
+def test_node_that_restarted_while_stopped_is_not_lost_after_an_early_start():
+    world, _, _ = stopped()
+    world.disconnect("c")
+    accepted(world, StartCluster(), 0)
+
+    world["c"].restart()
+    world.connect("c")
+    world.after(DETECTED_S)
+
+    assert node_states(world) == ["Up"] * 3
+    assert EventId.NODE_LEFT in world.events()
+    assert EventId.NODE_REMOVED not in world.events()
+
+
+def test_node_that_was_only_late_for_the_start_is_lost_if_it_then_dies():
+    world, _, _ = stopped()
+    world.disconnect("c")
+    accepted(world, StartCluster(), 0)
+    world.connect("c")
+    world.after(2)
+
+    world.die("c")
+    world.after(DETECTED_S)
+
+    assert EventId.NODE_REMOVED in world.events()
