@@ -141,10 +141,18 @@ def successor_reaches_the_witness_after_its_removal():
     return start_all(cluster)
 
 
+def begin_change_of_witness(cluster):
+    """Return once the nodes have probed the new witness, and before they hear of its view."""
+    cluster.submit(SetQuorum(QuorumMode.NODE_AND_SHARE, SHARE_WITNESS))
+    world = cluster.world
+    world.run_while(lambda: cluster.checker.view["held"], world.now + 5.0, 1e-5)
+    assert not cluster.checker.view["held"]
+
+
 def node_hangs_in_a_change_of_witness(node=ONE):
     cluster = lab(2, QuorumMode.NODE_AND_DISK, vm_on=node)
+    begin_change_of_witness(cluster)
     cluster.machines[node].freeze(with_workers=True)
-    cluster.submit(SetQuorum(QuorumMode.NODE_AND_SHARE, SHARE_WITNESS))
     cluster.run(60.0)
     quorum.check_change_ends(cluster)
     assert cluster.checker.vms[VM]["owner"] != node
@@ -155,9 +163,8 @@ def holder_is_cut_off_in_a_change_of_witness():
     """Node1 never hears of the change. It keeps the old witness, and runs its guest with it."""
     cluster = lab(2, QuorumMode.NODE_AND_DISK)
     witness = cluster.witnesses["/disk"]
+    begin_change_of_witness(cluster)
     cut = split(cluster, ["node1"], ["node2", "c1"])
-    cluster.run(4.0)
-    cluster.submit(SetQuorum(QuorumMode.NODE_AND_SHARE, SHARE_WITNESS))
     quorum.check_no_guest_pauses(cluster, 60.0)
     assert not cluster.checker.view["held"]
     assert witness.record.holder == "node1-1"

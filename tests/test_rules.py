@@ -165,12 +165,13 @@ def forbidden_imports(module: Module) -> Iterator[str]:
 def checker_imports(module: Module) -> Iterator[str]:
     """The record checker is independent of the code that it checks, and does no I/O.
 
-    The table of what faults may do counts as a part of it. The events' ids are public constants.
+    The table of what faults may do counts as a part of it. The events' ids are public constants,
+    and the limit on the depth of JSON is that of all input.
     """
     if not any(map(module.path.is_relative_to, ("lab/verify/checker", "lab/faults/impact.py"))):
         return
     for name in sorted(imports(module)):
-        if f"{name}.".startswith("protocol.event_ids."):
+        if f"{name}.".startswith(("protocol.event_ids.", "protocol.json_text.")):
             continue
         if name.split(".")[0] in (MAY_IMPORT.keys() - {"lab"}) | IO_MODULES or (
             name.startswith("lab.")

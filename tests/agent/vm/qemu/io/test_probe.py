@@ -108,7 +108,7 @@ def test_doctor_names_comparison_and_its_cost(monkeypatch, prefix, wanted, remed
 
     assert "ok       Linux guests: dirty tracking by comparison" in report
     lack = report.partition("for Linux guests: comparison is used")[2].splitlines()
-    assert all(words in lack[1] for words in ("copy of", "blackout", "post-copy is unavailable"))
+    assert all(words in lack[1] for words in ("copy of", "blackout", "post-copy is refused"))
     assert remedy in lack[2]
 
 
