@@ -116,9 +116,9 @@ docs: $(INSTALLED) ## regenerate the types of settings and options, the command 
 	$(VENV)/bin/python -m tests.support.setting_types
 	$(VENV)/bin/python -m tests.support.option_types
 	$(VENV)/bin/python -m tests.support.command_index
-	$(VENV)/bin/python -m lab.settings_reference docs/reference/vm-settings.md
+	$(VENV)/bin/python -m lab.manual.settings_reference docs/reference/vm-settings.md
 	$(VENV)/bin/python -m lab.incidents.library docs/reference/incidents.md
-	$(VENV)/bin/python -m lab.diagrams docs/internals/state-machines.md
+	$(VENV)/bin/python -m lab.manual.diagrams docs/internals/state-machines.md
 	$(VENV)/bin/python -m tests.support.catalogue
 
 ##@ Long test runs
@@ -176,7 +176,7 @@ soak: $(INSTALLED) ## migrate for MINUTES (60) in a lab with a SAN; check that n
 	@$(VENV)/bin/python -m tests.soak --minutes $(MINUTES) --samples build/soak.csv
 
 explore: $(INSTALLED) ## explore all executions of five short scenarios, up to 15 minutes each
-	@$(VENV)/bin/python -m lab.exploration --minutes 15
+	@$(VENV)/bin/python -m lab.verify.selftest.exploration.command --minutes 15
 
 fuzz: $(INSTALLED) ## fuzz the page receiver, the VHD reader and Windows paths, for five minutes each
 	@$(PIP) install --no-deps --require-hashes -r requirements-fuzz.lock

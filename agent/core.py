@@ -112,7 +112,6 @@ from protocol.names import (
     VmName,
     WitnessState,
 )
-from protocol.revisions import PROTOCOL_REVISION
 
 FOREVER = float("inf")
 NO_CLUSTER = ClusterId("")
@@ -620,10 +619,6 @@ class AgentCore:
             self.config.processor,
             self._installation(),
             self.config.linux_problem,
-            exports_settings=True,
-            runs_disk_jobs=True,
-            reconfigures_vms=True,
-            revision=PROTOCOL_REVISION,
             has_local_storage=self.config.has_local_storage,
         )
 

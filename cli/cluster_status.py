@@ -1,8 +1,5 @@
 """Fetches the cluster's status without listing more VMs than a reader can take in."""
 
-from http import HTTPStatus
-
-from cli.errors import RequestRefused
 from cli.session import Api, Data
 
 LISTED_VMS_MAX, LISTED_NODES_MAX = 40, 16
@@ -10,16 +7,7 @@ LISTED_VMS_MAX, LISTED_NODES_MAX = 40, 16
 
 
 async def get_summary(api: Api) -> Data:
-    """Return the status summary, or the whole status from a coordinator that has no summary.
-
-    Both have the fields about the cluster, its quorum and its leader.
-    """
-    try:
-        status: Data = await api.get("/status/summary")
-    except RequestRefused as exc:
-        if exc.status != HTTPStatus.NOT_FOUND:
-            raise
-        status = await api.get("/status")
+    status: Data = await api.get("/status/summary")
     return status
 
 

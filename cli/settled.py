@@ -113,8 +113,7 @@ def _is_stopped_or_quarantined(node: "Node") -> bool:
 def _missing_members(nodes: Iterable["Node"]) -> Iterator[Missing]:
     for node in nodes:
         name = node["name"]
-        # A coordinator of an earlier release does not report "joined".
-        is_member = node["state"] in ("Up", "Paused") and node.get("joined", True)
+        is_member = node["state"] in ("Up", "Paused") and node["joined"]
         if not node["connected"]:
             yield Missing(Part.MEMBER, f"{name} to connect to the coordinator")
         elif not is_member:

@@ -90,7 +90,6 @@ COPY lab lab
 COPY linux_image linux_image
 COPY protocol protocol
 COPY san san
-COPY shell shell
 RUN /opt/hvlab/bin/pip install --quiet --no-index --no-deps --no-build-isolation \
     --no-warn-script-location --root /installed .
 

@@ -8,7 +8,6 @@ migrated, saved or checkpointed. `coordinator/vms/live_changes.py` talks to the 
 from dataclasses import replace
 
 from coordinator import preconditions
-from coordinator.connectivity.capabilities import Capability
 from coordinator.requests import Declined
 from coordinator.store.rows import HotPlug, VmRow
 from coordinator.txn.state import CoreState
@@ -41,9 +40,6 @@ def check(
     obstacle = obstacle or lab_obstacle
     if not obstacle and vm.spec.guest is not None:
         obstacle = "hvlab cannot do that while a Linux guest runs"
-    owner = state.agents.by_incarnation(vm.owner, vm.owner_incarnation)
-    if not obstacle and owner is not None and not owner.supports(Capability.HOT_PLUG):
-        obstacle = f"The agent of node {vm.owner} is too old to do that while the VM runs"
     if obstacle:
         message = f"VM {vm.name} is not off: stop it before changing {subject}. {obstacle}."
         return Declined(ErrorCode.VM_ON, message, is_lab_limit=windows_allows)

@@ -3,7 +3,6 @@
 Each `check_*` function returns a refusal, or None if the request may proceed.
 """
 
-from coordinator.connectivity.capabilities import Capability
 from coordinator.requests import Declined
 from coordinator.store.rows import AttemptRow, VmRow
 from coordinator.txn.state import CoreState
@@ -129,15 +128,6 @@ def source_unreachable(vm: VmRow) -> Declined:
         f"Node {vm.owner}, which runs VM {vm.name}, is not connected: wait for it to reconnect."
     )
     return Declined(ErrorCode.SOURCE_UNREACHABLE, message)
-
-
-def check_can_pause(state: CoreState, node: NodeName) -> Declined | None:
-    """Decline if the node's agent is of a release that cannot keep a guest paused."""
-    agent = state.agents.by_node(node)
-    if agent is None or agent.supports(Capability.PAUSE):
-        return None
-    message = f"The agent of node {node} is too old for a paused VM: upgrade the node."
-    return Declined(ErrorCode.OLD_AGENT, message)
 
 
 def check_node_idle(state: CoreState, node: NodeName) -> Declined | None:

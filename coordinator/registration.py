@@ -4,7 +4,6 @@ from functools import partial
 
 from coordinator.actions import Send
 from coordinator.connectivity.agents import Agent
-from coordinator.connectivity.capabilities import Capability
 from coordinator.eventlog import entries
 from coordinator.events import LinkId
 from coordinator.groups import isolation
@@ -122,9 +121,7 @@ class Registration(Component):
             if not agent.welcomed:
                 continue
             flags = 0 if agent.pong_seq is None else ACCEPTS_DELTA
-            witness_failed = state.witness_resource is ResourceState.FAILED and agent.supports(
-                Capability.WITNESS_RESTART_POLICY
-            )
+            witness_failed = state.witness_resource is ResourceState.FAILED
             ping = Ping(
                 cluster=context.cluster,
                 term=state.term,

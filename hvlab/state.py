@@ -323,7 +323,6 @@ def cluster_state(
                 row["drain_status"], row.get("drain_target"), row.get("drain_reason", "")
             )
             for row in nodes
-            if "drain_status" in row  # a coordinator of 0.1.0 does not report it
         },
         volumes={row["name"]: _volume(row) for row in volumes or status.get("volumes", ())},
         networks={row["name"]: read(Network, row) for row in status.get("networks", ())},

@@ -7,20 +7,31 @@ frame     4 bytes   length of what follows, big-endian, at most FRAME_BYTES_MAX
 datagram            the same without the length
 ```
 
+A `Hello` is preceded by RELEASE_MARK, a length byte and the sender's release. One cluster runs one
+release, so the `Hello` of another is refused before its fields are decoded.
+
 PROTOCOL_VERSION and its predecessor are supported. The version byte precedes the msgpack data, so a
 mismatch can be reported even if the peer uses another encoding. Decoding arbitrary bytes either
 returns a message or raises `ProtocolError`.
 """
 
+import re
 import struct
 from typing import Any, cast, get_args
 
 import msgpack  # type: ignore[import-untyped]
 
-from protocol.errors import BadFrame, FrameTooBig, FrameTruncated, UnknownMessage, VersionMismatch
-from protocol.messages import Hello, Message, Welcome
-from protocol.revisions import BASE_REVISION, for_peer, revision_used
+from protocol.errors import (
+    BadFrame,
+    FrameTooBig,
+    FrameTruncated,
+    OtherRelease,
+    UnknownMessage,
+    VersionMismatch,
+)
+from protocol.messages import Hello, Message
 from protocol.schema import BYTES_MAX, ITEMS_MAX, STRING_CHARS_MAX, Schema
+from protocol.version import VERSION
 
 PROTOCOL_VERSION = 1
 OLDEST_VERSION = max(1, PROTOCOL_VERSION - 1)
@@ -29,6 +40,14 @@ FRAME_BYTES_MAX = 1024 * 1024
 """Excludes the length prefix. Senders split larger content; memory pages use a separate format."""
 
 LENGTH = struct.Struct(">I")
+
+RELEASE_MARK = 10
+"""Stands where a version would, so a coordinator up to 0.9.0 logs that it needs an upgrade."""
+
+_OWN_RELEASE = bytes([RELEASE_MARK, len(VERSION)]) + VERSION.encode()
+_HELLO_TAG = msgpack.packb("Hello")
+_HELLO_TAG_END = 4 + len(_HELLO_TAG)  # after the version, and a list's header of up to 3 bytes
+_NODE_CHARS_MAX = 64
 
 _MSGPACK_ERRORS = (ValueError, OverflowError, msgpack.UnpackException)
 
@@ -104,31 +123,33 @@ def _unpack_untrusted(body: bytes) -> Any:
 MESSAGES = Registry(get_args(Message), PROTOCOL_VERSION, OLDEST_VERSION)
 
 
-def encode(message: Message, version: int | None = None, *, revision: int = BASE_REVISION) -> bytes:
-    """Encode `message` as a datagram: version and body.
-
-    `revision` is the receiver's. Raises `PeerTooOld` if that could not act on the message.
-    """
-    return MESSAGES.encode(for_peer(message, revision), version)
+def encode(message: Message, version: int | None = None) -> bytes:
+    """Encode `message` as a datagram: version and body, after the release if it is a `Hello`."""
+    data = MESSAGES.encode(message, version)
+    return _OWN_RELEASE + data if isinstance(message, Hello) else data
 
 
 def decode(data: bytes) -> Message:
     """Decode a datagram. Raises `ProtocolError` for any invalid input."""
+    if data.startswith(_OWN_RELEASE):
+        return cast(Message, MESSAGES.decode(data[len(_OWN_RELEASE) :]))
+    if len(data) > 1 and data[0] == RELEASE_MARK:
+        end = 2 + data[1]
+        release = re.sub(r"[^\w.+-]", "?", data[2:end].decode("latin-1"), flags=re.ASCII)
+        _refuse_hello(data[end:], release)
+    elif _HELLO_TAG in data[:_HELLO_TAG_END]:
+        _refuse_hello(data, None)
     return cast(Message, MESSAGES.decode(data))
 
 
-def encode_frame(
-    message: Message, version: int | None = None, *, revision: int = BASE_REVISION
-) -> bytes:
+def _refuse_hello(data: bytes, release: str | None) -> None:
+    """Raise `OtherRelease` if `data` is a `Hello`. In every release it begins with the node."""
+    match _unpack_untrusted(data[1:]):
+        case ["Hello", str(node), *_]:
+            raise OtherRelease(re.sub(r"[^\w.-]", "?", node[:_NODE_CHARS_MAX]), release)
+
+
+def encode_frame(message: Message, version: int | None = None) -> bytes:
     """Encode `message` for a byte stream: length, version and body."""
-    data = encode(message, version, revision=revision)
+    data = encode(message, version)
     return LENGTH.pack(len(data)) + data
-
-
-def sender_revision(message: Message) -> int:
-    """Return a revision that the sender of `message` is certain to understand.
-
-    A coordinator of 0.5.0 states none, but must get the answers to the orders that it introduced.
-    """
-    stated = message.revision if isinstance(message, Hello | Welcome) else BASE_REVISION
-    return max(stated, revision_used(message))

@@ -128,7 +128,6 @@ class ErrorCode(enum.StrEnum):
     LOCAL_DISK = "local-disk", 409, LASTING
     LOCAL_STORAGE = "local-storage", 409, LASTING
     LOCAL_WITH_VOLUME = "local-with-volume", 422, LASTING
-    MAP_UNSUPPORTED = "map-unsupported", 409, LASTING
     METHOD_NOT_ALLOWED = "method-not-allowed", 405, LASTING
     MIGRATION_DISABLED = "migration-disabled", 409, LASTING
     MIXED_RELEASES = "mixed-releases", 409, LASTING
@@ -202,8 +201,8 @@ class ErrorCode(enum.StrEnum):
     NOT_YET = "not-yet", 501, LASTING
     NOTHING_TO_FORCE = "nothing-to-force", 409, LASTING
     OATH_MISSING = "oath-missing", 409, LASTING
-    OLD_AGENT = "old-agent", 409, LASTING
     OTHER_PROCESSOR = "other-processor", 409, LASTING, Win32.NODE_CANT_HOST_RESOURCE
+    OTHER_RELEASE = "other-release", 409, LASTING
     OUT_OF_RANGE = "out-of-range", 422, LASTING, Win32.CLUSTER_PARAMETER_OUT_OF_BOUNDS
     PARTLY_DONE = "partly-done", 409, LASTING
     PERSONALITY = "personality", 409, LASTING

@@ -14,7 +14,7 @@ ClusterError              indefinite unless a subclass overrides it
     ├── BadFrame                      invalid msgpack, or does not match the schema
     ├── UnknownMessage                unknown message tag
     ├── VersionMismatch               unsupported protocol version
-    ├── PeerTooOld                    the peer's release lacks a part of the message
+    ├── OtherRelease                  the peer runs another release of hvlab
     └── BadBatch                      page batch that does not match the VM or attempt
 ```
 
@@ -24,6 +24,8 @@ hierarchy and is not caught.
 """
 
 from typing import ClassVar
+
+from protocol.version import describe_other_release
 
 
 class ClusterError(Exception):
@@ -96,8 +98,13 @@ class VersionMismatch(ProtocolError):
     """The frame has an unsupported protocol version. The message names both sides' versions."""
 
 
-class PeerTooOld(ProtocolError):
-    """A message was not sent, because the peer's release lacks a part of it."""
+class OtherRelease(ProtocolError):
+    """The `Hello` of `node` is of another release, so nothing more of it was decoded."""
+
+    def __init__(self, node: str, release: str | None) -> None:
+        self.node = node
+        self.reason = describe_other_release(release, "the coordinator")
+        super().__init__(f"Node {node} is refused, because {self.reason}.")
 
 
 class BadBatch(ProtocolError):

@@ -10,12 +10,6 @@ PROGRAM_EXITED = "program-exited"
 """The program of a VM's container image has exited with an error."""
 
 PROGRAM_EXIT_REASON = "The program exited with status"
-"""Do not reword it: releases before 0.9.0 have this in place of `VmStopped.cause`."""
-
-
-def cause_of_released_vm_failure(reason: str) -> str:
-    """Return the code for a failed VM's reason from an agent up to 0.8.0, which has no code."""
-    return PROGRAM_EXITED if PROGRAM_EXIT_REASON in reason else ""
 
 
 def cause_of_released_reason(reason: str, target: str | None) -> str:

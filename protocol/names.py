@@ -13,7 +13,6 @@ from protocol.guest_ports import Forward, all_forwards
 from protocol.processors import Accelerator, Processor
 from protocol.program_files import ProgramFile
 from protocol.records import NOT_STORED, SETTING, STATE, Inline, Mandatory, Positional
-from protocol.revisions import added_in
 from protocol.vm_settings.adapters import Adapter
 from protocol.vm_settings.drives import DvdDrive, HardDrive
 
@@ -48,7 +47,6 @@ BUSY_GUEST_BYTES_MIN = 4 << 20
 WORKLOAD_PART_BYTES_MIN = 1 << 20
 
 POWERED_OFF = "The guest powered off."
-"""Do not reword it: releases before 0.7.0 have this in place of `VmStopped.powered_off`."""
 
 QEMU_MACHINE = "pc-i440fx-7.2"
 """The machine type of new Linux VMs. Being versioned, it migrates between QEMU releases."""
@@ -285,7 +283,7 @@ class Workload:
     block_bytes: int = 0
     trace: str = field(default="", metadata={"optional": True})
     speed: float = field(default=1.0, metadata={"optional": True})
-    others: tuple[WorkloadPart, ...] = field(default=(), metadata=added_in(5))
+    others: tuple[WorkloadPart, ...] = field(default=(), metadata={"optional": True})
 
     @property
     def parts(self) -> tuple["Workload", ...]:
@@ -494,18 +492,18 @@ class VmSpec:
     nodes_without_children: tuple[NodeName, ...] = field(
         default=(), compare=False, metadata={"optional": True}
     )
-    syncs_time: bool = field(
-        default=True, compare=False, metadata=NOT_STORED | added_in(5, advisory=True)
-    )
+    syncs_time: bool = field(default=True, compare=False, metadata=NOT_STORED | {"optional": True})
     """In an order to a node: the VM's setting `time_sync_service`."""
-    ports: tuple[Forward, ...] = field(default=(), metadata=SETTING | added_in(5))
-    program: Program | None = field(default=None, metadata=SETTING | added_in(5))
-    program_files: tuple[ProgramFile, ...] = field(default=(), metadata=SETTING | added_in(6))
+    ports: tuple[Forward, ...] = field(default=(), metadata=SETTING | {"optional": True})
+    program: Program | None = field(default=None, metadata=SETTING | {"optional": True})
+    program_files: tuple[ProgramFile, ...] = field(
+        default=(), metadata=SETTING | {"optional": True}
+    )
     image_defaults: ContainerImage | None = field(
-        default=None, compare=False, metadata=SETTING | added_in(6, advisory=True)
+        default=None, compare=False, metadata=SETTING | {"optional": True}
     )
     processor_limit: int = field(
-        default=100, compare=False, metadata=NOT_STORED | added_in(8, advisory=True)
+        default=100, compare=False, metadata=NOT_STORED | {"optional": True}
     )
     """In an order to a node: the percentage of the time for which the guest may run, 1 to 100."""
 

@@ -8,7 +8,7 @@ are prefixed with their tag (see `wire_tag`). A field added in protocol version 
 `field(default=..., metadata={"since": n})` and is omitted from frames of older versions.
 
 A last field declared with `metadata={"optional": True}` needs no new version. It is omitted while
-it has its default. A new one is declared with `protocol.revisions.added_in`, which implies that.
+it has its default.
 
 A field declared with `metadata={"sent": False}` is never sent. The receiver has its default.
 """

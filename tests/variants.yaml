@@ -49,13 +49,6 @@ tests/console/live/test_shown_commands.py:
 tests/live/manual/test_help_examples.py:
   - test_examples_work[*]
 
-# CI shares a cluster with the oldest and the newest release that can.
-tests/compatibility/live/test_mixed_cluster.py:
-  - test_guests_migrate_and_fail_over_whichever_release_leads[0ae2bef6]
-  - test_guests_migrate_and_fail_over_whichever_release_leads[1795d60e]
-  - test_guests_migrate_and_fail_over_whichever_release_leads[dea99239]
-  - test_guests_migrate_and_fail_over_whichever_release_leads[50d5ecb5]
-
 # Other places for a user's package of the same name.
 tests/live/installation/test_packaging.py:
   - test_command_and_its_children_ignore_user_packages[wheel-*-package]

@@ -61,7 +61,6 @@ from protocol.auth.io.authenticator import NO_SECRET, Authenticator
 from protocol.errors import NotReady
 from protocol.io.realtime import ProcessBoost
 from protocol.messages import (
-    DiskIoReported,
     Ping,
     ProbeIsos,
     ProbeWitness,
@@ -284,7 +283,7 @@ class Driver:
 
     def _report_disk_io(self) -> None:
         """Send the figures past the core, which disk requests bypass too."""
-        if self._core is None or self._disks is None or not self._link.can_send(DiskIoReported):
+        if self._core is None or self._disks is None or not self._link.is_welcomed:
             return
         report = self._io_reports.next_report(
             self._core.incarnation,
@@ -423,8 +422,8 @@ class Driver:
                 self._vms.rename(old_name, vm)
             case ApplySpec():
                 self._vms.apply_spec(action)
-            case WriteState(vm, epoch, dense):
-                self._vms.save(vm, epoch, dense)
+            case WriteState(vm, epoch):
+                self._vms.save(vm, epoch)
             case _ if isinstance(action, CheckpointAction):
                 self._checkpoints.execute(action)
             case CopyFiles():

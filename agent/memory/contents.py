@@ -117,7 +117,7 @@ def sparse_digest(array: Content, in_use: Runs, missing: Runs, sampled: bool) ->
 
 
 def dense_digest(array: Content, in_use: Runs, missing: Runs, sampled: bool) -> bytes:
-    """Hash every page that is not `missing`, as released agents do. Only `in_use` is read."""
+    """Hash every page that is not `missing`, as saved state 1 does. Only `in_use` is read."""
     runs = minus(all_pages(len(array)), missing)
     hashed = _hash_positions(runs)
     for batch in batches(_sample(runs) if sampled else runs, 4 * _CHUNK_PAGES):

@@ -9,9 +9,6 @@ from agent.policies.interface import Another, Decision, Policy, PostCopy, Seen, 
 from agent.policies.invoke import Failed, ask
 from agent.policies.registry import BUILT_IN, DEFAULT_POLICY, PolicyRegistry
 
-Shelf = PolicyRegistry
-"""An alias for compatibility with version 0.1.0."""
-
 __all__ = (
     "BUILT_IN",
     "DEFAULT_POLICY",
@@ -22,7 +19,6 @@ __all__ = (
     "PolicyRegistry",
     "PostCopy",
     "Seen",
-    "Shelf",
     "Stop",
     "ask",
 )

@@ -57,9 +57,6 @@ class VmRecord:
     saving: SavePhase | None = None
     """The phase of the save in progress, if any."""
 
-    saves_dense: bool = False
-    """The save in progress was ordered with `SaveVm.dense`."""
-
     is_reconfiguring: bool = False
     """`spec` is new, and is still being applied."""
 

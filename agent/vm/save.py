@@ -30,7 +30,6 @@ def on_order(vms: VmRegistry, order: SaveVm | DropState, is_migrating: bool) -> 
         return []  # the order is repeated, whereas a failure could have the VM turned off
     if Hold.FAULT in record.holds:
         return [not_saved(record.vm, record.epoch, "its disk is not responding")]
-    record.saves_dense = order.dense
     record.saving, record.holds = SavePhase.PAUSING, with_hold(record.holds, Hold.OPERATOR)
     return [SetHolds(record.vm, record.epoch, record.holds)]
 
@@ -43,7 +42,7 @@ def on_guest_paused(vms: VmRegistry, event: GuestPaused | GuestIoDrained) -> Out
     if isinstance(event, GuestPaused) and event.unanswered:
         return []
     record.saving = SavePhase.WRITING
-    return [WriteState(record.vm, record.epoch, record.saves_dense)]
+    return [WriteState(record.vm, record.epoch)]
 
 
 def on_pause_failed(vms: VmRegistry, event: PauseFailed) -> Outcome:

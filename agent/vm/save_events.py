@@ -23,7 +23,6 @@ class WriteState:
 
     vm: VmName
     epoch: Epoch
-    dense: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -40,9 +40,21 @@ from cli.mistakes.help_words import move_leading_help, respell_help
 from cli.pwsh.options import ShellOptions
 from cli.session import Command, CommonOptions
 from hvlab.io.client import RETRY_TIMEOUT_S
+from hvlab.io.http import ACCEPTS_ANY_RELEASE
 from protocol.naming import escape_controls
 
 INTERRUPTED = 130
+
+UPGRADE_COMMANDS = (
+    ("status",),
+    ("list",),
+    ("logs",),
+    ("down",),
+    ("cluster", "stop"),
+    ("vm", "save"),
+    ("hosts", "stop"),
+)
+"""These inspect, save and stop a cluster, so they also work on one of another release."""
 
 FindApi = Callable[[str | None], str]
 """Returns the API URL of the named lab, or of the only running one. Raises if there is none."""
@@ -186,6 +198,7 @@ def invoke(
     """
     runner.select_cluster("")  # a batch reuses the runner, and --cluster applies to one line
     warnings: list[str] = []
+    accepting = ACCEPTS_ANY_RELEASE.set(_is_for_upgrade(args))
     try:
         args = move_leading_help(args)
         command = _command_group(program(args[0] if args else ""), threading.get_ident())
@@ -216,6 +229,14 @@ def invoke(
         return _report_error(
             runner, args, InternalError(f"{' '.join(message.split())}: {hint}"), EXIT_FAILED
         )
+    finally:
+        ACCEPTS_ANY_RELEASE.reset(accepting)
+
+
+def _is_for_upgrade(args: Sequence[str]) -> bool:
+    if args and args[0].startswith("--cluster"):
+        args = args[1 if "=" in args[0] else 2 :]
+    return any(tuple(args[: len(words)]) == words for words in UPGRADE_COMMANDS)
 
 
 def _corrections(program: Program, args: Sequence[str], runner: LiveRunner) -> list[str]:

@@ -17,8 +17,6 @@ def _links(network: Row) -> NetworkLinks:
 
 def describe_link(network: Row, node: str = "") -> str:
     """Describe the link of a node, or the network's default."""
-    if "links" not in network:
-        return "unknown: the coordinator is older than 0.5.0"
     if network["links"] is None:
         return "not shaped"
     links = _links(network)

@@ -18,7 +18,6 @@ from console.model.panes import Row, Table
 from console.model.state import ClusterState
 from console.model.targets import Target
 from protocol.api.attempts import Attempt
-from protocol.error_codes import ErrorCode
 from protocol.io import timeouts
 from protocol.units import format_duration, format_ms
 
@@ -90,9 +89,7 @@ class Report:
     async def _fetch_map(self, attempt: Attempt, path: str) -> None:
         try:
             memory_map = await self._page.api.get(path)
-        except RequestRefused as refusal:
-            if refusal.code == ErrorCode.MAP_UNSUPPORTED and self._is_shown(attempt):
-                self._problem = str(refusal)
+        except RequestRefused:
             return
         self._recordings.of(_key(attempt)).add(memory_map)
 

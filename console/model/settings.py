@@ -25,18 +25,13 @@ def settings_pages(vm: Vm, personality: Personality) -> dict[str, Pages]:
     titles = {"Management": "General"}
     if generation == 1:
         titles["Firmware"] = "BIOS"
-    if not _is_shown(SETTINGS["checkpoint_type"], vm, personality):
+    if not personality.is_at_least(SETTINGS["checkpoint_type"].since):
         titles["Checkpoints"] = "Checkpoint File Location"
     pages: Pages = {"Hard Drives": [], "DVD Drives": []}
     for setting in SETTINGS.values():
-        if setting.generation in (None, generation) and _is_shown(setting, vm, personality):
+        if setting.generation in (None, generation) and personality.is_at_least(setting.since):
             pages.setdefault(titles.get(setting.page, setting.page), []).append(setting)
     return {
         "Hardware": {title: pages[title] for title in HARDWARE_PAGES if title in pages},
         "Management": {title: pages[title] for title in pages if title not in HARDWARE_PAGES},
     }
-
-
-def _is_shown(setting: VmSetting, vm: Vm, personality: Personality) -> bool:
-    """An older coordinator does not report every setting."""
-    return setting.key in vm and personality.is_at_least(setting.since)

@@ -41,8 +41,6 @@ def _status(row: NodeInStatus, details: Node | None) -> Cell:
 def _release(details: Node | None) -> Value:
     if details is None:
         return PENDING
-    if not details.get("release"):  # an older coordinator
-        return "Unknown"
     return details["release"]["title"]
 
 

@@ -3,7 +3,6 @@
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 
-from coordinator.connectivity.capabilities import IS_ANNOUNCED, Capability
 from coordinator.connectivity.disk_io import ReportedIo
 from coordinator.connectivity.join_probe import JoinProbe
 from coordinator.eventlog import disk_pauses
@@ -39,7 +38,6 @@ from protocol.names import (
     VmName,
     WitnessState,
 )
-from protocol.revisions import PROTOCOL_REVISION
 
 
 @dataclass(slots=True)
@@ -154,11 +152,7 @@ class Agent:
         return self.hello.incarnation
 
     def welcome(self, cluster: ClusterId, term: Term, timing: Timing) -> Welcome:
-        """Return the `Welcome` for this agent, which also tells it what it may send."""
-        return Welcome(cluster, term, self.incarnation, timing, revision=PROTOCOL_REVISION)
-
-    def supports(self, capability: Capability) -> bool:
-        return IS_ANNOUNCED[capability](self.hello)
+        return Welcome(cluster, term, self.incarnation, timing)
 
     def as_member(self) -> Member:
         return Member(self.hello.node, self.hello.incarnation, self.hello.endpoint)

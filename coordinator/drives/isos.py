@@ -4,7 +4,6 @@ A file that a node has not reported on yet counts as readable. The node checks i
 starts or migrates there.
 """
 
-from coordinator.connectivity.capabilities import Capability
 from coordinator.requests import Declined
 from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
@@ -24,8 +23,6 @@ def problem(state: CoreState, node: NodeName, spec: VmSpec, source: NodeName | N
     agent = state.agents.by_node(node) if _has_drives(spec) else None
     if agent is None:
         return ""
-    if not agent.supports(Capability.DVD_DRIVES):
-        return "has an agent that is too old for DVD drives and chosen slots"
     other = None if source is None else state.agents.by_node(source)
     for iso in spec.isos:
         here, there = agent.isos.get(iso), other and other.isos.get(iso)

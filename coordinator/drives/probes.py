@@ -3,7 +3,6 @@
 from dataclasses import dataclass
 
 from coordinator.connectivity.agents import Agent
-from coordinator.connectivity.capabilities import Capability
 from coordinator.events import RequestId
 from coordinator.requests import Accepted, Request
 from coordinator.txn.component import Component, Subscriptions
@@ -76,10 +75,7 @@ class IsoProbes(Component):
                 self._ask(agent, tuple(sorted(used)))
 
     def _agents(self) -> list[Agent]:
-        agents = self._context.state.agents
-        return [
-            agent for agent in agents if agent.welcomed and agent.supports(Capability.DVD_DRIVES)
-        ]
+        return [agent for agent in self._context.state.agents if agent.welcomed]
 
     def _ask(self, agent: Agent, paths: tuple[str, ...], number: int = 0) -> None:
         """Send the probes. The last has `number`, and nothing waits for the others."""

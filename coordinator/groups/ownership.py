@@ -9,7 +9,6 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from coordinator import properties
-from coordinator.connectivity.capabilities import Capability
 from coordinator.eventlog import entries
 from coordinator.eventlog import placement as rule_entries
 from coordinator.eventlog.entries import LogEntry
@@ -64,7 +63,7 @@ def assign_owner(state: CoreState, vm: VmRow, node: NodeName) -> VmRow:
     spec = vm.spec
     if not is_saved:
         spec = processors.with_host_processor(replace(spec, booted_bytes=0), agent.hello.processor)
-        if spec.guest is not None and agent.supports(Capability.MULTIPLE_PROCESSORS):
+        if spec.guest is not None:
             spec = replace(spec, booted_processors=vm.settings.processor_count)
         spec = mac_addresses.without_taken(state, vm.name, spec)
         spec = mac_addresses.without_foreign(state, node, spec)

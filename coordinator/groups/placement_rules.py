@@ -8,7 +8,6 @@ import enum
 from collections.abc import Callable, Mapping, Set
 from dataclasses import dataclass, replace
 
-from coordinator import preconditions
 from coordinator.drives import isos
 from coordinator.groups import capabilities, capacity, migration_slots, processors, releases
 from coordinator.groups.rules import affinity
@@ -306,16 +305,6 @@ def can_do_post_copy(need: Need, node: NodeName) -> Obstacle | None:
     return Obstacle(refusal, f"cannot do post-copy (it lacks {lack})", remedy)
 
 
-def has_a_recent_agent(need: Need, node: NodeName) -> Obstacle | None:
-    vm = need.vm
-    refusal = capabilities.check_agent(need.state, node, vm.name, vm.spec)
-    if refusal is None and vm.paused and need.arrival is Arrival.LIVE:
-        refusal = preconditions.check_can_pause(need.state, node)
-    if refusal is None:
-        return None
-    return Obstacle(refusal, "has an agent that is too old for it", f"upgrade node {node}")
-
-
 def connects_its_adapters(need: Need, node: NodeName) -> Obstacle | None:
     spec = need.vm.spec
     if need.arrival in STARTS and mac_addresses.has_own_range(need.state, node):
@@ -487,7 +476,6 @@ RULES: tuple[Rule, ...] = (
     Rule(runs_its_version),
     Rule(runs_its_guest),
     Rule(can_do_post_copy, skips=_ALL_BUT_LIVE, suggests_nodes=True),
-    Rule(has_a_recent_agent),
     Rule(connects_its_adapters, suggests_nodes=True, is_checked_at_commit=True),
     Rule(opens_its_isos),
     # An import may bring a saved state that the node cannot resume. It can be discarded later.

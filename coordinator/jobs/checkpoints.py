@@ -3,7 +3,6 @@
 from dataclasses import dataclass, replace
 
 from coordinator.connectivity.agents import Agent
-from coordinator.connectivity.capabilities import Capability
 from coordinator.jobs.job import FileJob, JobSummary
 from coordinator.requests import Declined
 from coordinator.storage.vm import expectations
@@ -14,7 +13,6 @@ from coordinator.txn.writer import Plan, WriteSet
 from coordinator.vms.checkpoints import workers
 from coordinator.vms.checkpoints.endings import AbandonJob
 from protocol.checkpoints.jobs import Job
-from protocol.error_codes import ErrorCode
 from protocol.messages import (
     ToAgent,
 )
@@ -57,21 +55,17 @@ class CheckpointJob(FileJob):
             *context.header(agent),
             vm=vm.name,
             epoch=worker.epoch,
-            spec=expectations.for_vm(context.state, agent, vm.spec),
+            spec=expectations.for_vm(context.state, vm.spec),
             job=self.job,
             attempt=worker.attempt,
             is_live=worker.is_live,
             merges=workers.may_merge(context.state, vm),
             tree=None if vm.spec.home else vm.checkpoints.tree,
-            is_cancelled=vm.checkpoints.is_cancelled and agent.supports(Capability.CANCEL_JOBS),
+            is_cancelled=vm.checkpoints.is_cancelled,
         )
         return (order,)
 
     def cancel(self, state: CoreState) -> WriteSet | Declined:
         """Only the node knows whether the job has committed, in which case it finishes."""
-        agent = self.worker(state)
-        if agent is not None and not agent.supports(Capability.CANCEL_JOBS):
-            message = f"The agent of node {agent.node} is too old to cancel a job: let it finish."
-            return Declined(ErrorCode.OLD_AGENT, message)
         cancelled = replace(self.vm.checkpoints, is_cancelled=True)
         return workers.write(state, replace(self.vm, checkpoints=cancelled))

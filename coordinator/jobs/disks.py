@@ -3,8 +3,7 @@
 from dataclasses import dataclass, replace
 
 from coordinator.connectivity.agents import Agent
-from coordinator.connectivity.capabilities import Capability
-from coordinator.jobs.job import FileJob, JobSummary, must_not_start
+from coordinator.jobs.job import FileJob, JobSummary
 from coordinator.requests import Declined
 from coordinator.storage.disks import fencing, queries
 from coordinator.storage.vm import expectations, jobs, requirements
@@ -12,7 +11,6 @@ from coordinator.store.vhd_rows import DiskJobRow
 from coordinator.txn.context import CoreContext
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import Plan, WriteSet
-from protocol.error_codes import ErrorCode
 from protocol.messages import (
     RunDiskJob,
     ToAgent,
@@ -59,17 +57,13 @@ class DiskJob(FileJob):
         order = RunDiskJob(
             *context.header(agent),
             job=self.row.number,
-            steps=expectations.for_job(context.state, agent, self.row.steps),
-            is_inherited=must_not_start(context.state, agent, self.row.number),
-            is_cancelled=self.row.is_cancelled and agent.supports(Capability.CANCEL_JOBS),
+            steps=expectations.for_job(context.state, self.row.steps),
+            is_inherited=requirements.is_inherited(context.state, self.row.number),
+            is_cancelled=self.row.is_cancelled,
         )
         return (order,)
 
     def cancel(self, state: CoreState) -> WriteSet | Declined:
-        agent = self.worker(state)
-        if agent is not None and not agent.supports(Capability.CANCEL_JOBS):
-            message = f"The agent of node {agent.node} is too old to cancel a job: let it finish."
-            return Declined(ErrorCode.OLD_AGENT, message)
         return WriteSet(puts=((self.row.key, replace(self.row, is_cancelled=True).data()),))
 
     def may_leave_unknown_files(self, state: CoreState, ending: Plan) -> bool:

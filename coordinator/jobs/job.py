@@ -13,9 +13,7 @@ from dataclasses import dataclass
 from typing import Literal
 
 from coordinator.connectivity.agents import Agent
-from coordinator.connectivity.capabilities import Capability
 from coordinator.requests import Declined
-from coordinator.storage.vm import requirements
 from coordinator.txn.context import CoreContext
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import Plan, WriteSet
@@ -72,8 +70,3 @@ class FileJob(ABC):
     def may_leave_unknown_files(self, state: CoreState, ending: Plan) -> bool:
         """Return whether the volumes must be listed again, now that `ending` has closed the job."""
         return False
-
-
-def must_not_start(state: CoreState, agent: Agent, number: int) -> bool:
-    """Return the `is_inherited` of an order. Agents up to 0.2.0 would reject that field."""
-    return requirements.is_inherited(state, number) and agent.supports(Capability.CANCEL_JOBS)

@@ -4,11 +4,11 @@ from dataclasses import dataclass, replace
 
 from coordinator.connectivity.agents import Agent
 from coordinator.jobs import targets
-from coordinator.jobs.job import FileJob, JobSummary, must_not_start
+from coordinator.jobs.job import FileJob, JobSummary
 from coordinator.networks.networks import migration_networks
 from coordinator.requests import Declined
 from coordinator.storage.disks import queries
-from coordinator.storage.vm import expectations, moves
+from coordinator.storage.vm import expectations, moves, requirements
 from coordinator.store.move_rows import StorageMove
 from coordinator.store.rows import VmRow
 from coordinator.txn.context import CoreContext
@@ -82,12 +82,12 @@ class MoveJob(FileJob):
                 vm=vm.name,
                 epoch=move.epoch,
                 transfer=move.transfer,
-                spec=expectations.for_vm(state, agent, vm.spec),
+                spec=expectations.for_vm(state, vm.spec),
                 folder="",
                 is_import=False,
                 target=move.spec,
                 tree=vm.tree_to_send,
-                is_inherited=must_not_start(state, agent, move.transfer),
+                is_inherited=requirements.is_inherited(state, move.transfer),
             )
         if move.is_open:
             return MoveStorage(

@@ -5,13 +5,12 @@ from dataclasses import dataclass
 from typing import Any
 
 from coordinator.connectivity.agents import Agent
-from coordinator.connectivity.capabilities import Capability
 from coordinator.connectivity.copiers import Target
 from coordinator.groups import releases
 from coordinator.jobs import storage_moves, targets
-from coordinator.jobs.job import FileJob, JobSummary, Kind, must_not_start
+from coordinator.jobs.job import FileJob, JobSummary, Kind
 from coordinator.requests import Declined
-from coordinator.storage.vm import expectations
+from coordinator.storage.vm import expectations, requirements
 from coordinator.store.rows import VmRow
 from coordinator.store.transfer_rows import Transfer
 from coordinator.txn.context import CoreContext
@@ -60,19 +59,19 @@ class TransferJob(FileJob):
     def orders(self, context: CoreContext, agent: Agent) -> tuple[ToAgent, ...]:
         state, vm, transfer = context.state, self.vm, self.transfer
         settings: dict[str, Any] = {}
-        if not transfer.inwards and agent.supports(Capability.EXPORT_SETTINGS):
+        if not transfer.inwards:
             settings = releases.with_version(state, vm.settings, is_new=False).exported()
         order = TransferFiles(
             *context.header(agent),
             vm=vm.name,
             epoch=vm.epoch,
             transfer=transfer.number,
-            spec=expectations.for_vm(state, agent, vm.spec),
+            spec=expectations.for_vm(state, vm.spec),
             folder=transfer.folder,
             is_import=transfer.inwards,
             settings=tuple((name, json.dumps(value).encode()) for name, value in settings.items()),
             tree=vm.tree_to_send,
-            is_inherited=must_not_start(state, agent, transfer.number),
+            is_inherited=requirements.is_inherited(state, transfer.number),
         )
         return (order,)
 

@@ -2,7 +2,6 @@
 
 from dataclasses import dataclass, field
 
-from coordinator.connectivity.capabilities import Capability
 from coordinator.eventlog import entries
 from coordinator.groups.releases import release_of
 from coordinator.membership import upgrades, validation_check
@@ -162,9 +161,7 @@ class FormClusterPlan(Operation[FormCluster]):
             return refusal
         mode, witness = _choose_mode(self.body)
         personality = self.body.personality or state.config.personality
-        if refusal := check_mode(mode, witness) or check_supported(
-            state, self.body.witness, personality, names
-        ):
+        if refusal := check_mode(mode, witness) or check_supported(self.body.witness, personality):
             return refusal
         return None if witness is None else check_location(state, witness, names)
 
@@ -252,8 +249,7 @@ class JoinNodePlan(Operation[JoinNode]):
             validation=report,
             approval=result,
             personality=agent.installation.personality,
-            is_unread=self.body.node in core_state.cache.evicted
-            and agent.supports(Capability.LOCAL_STORAGE),
+            is_unread=self.body.node in core_state.cache.evicted and agent.hello.has_local_storage,
         )
         return WriteSet(
             read_set=(CLUSTER,),

@@ -3,7 +3,6 @@
 from dataclasses import dataclass
 
 from coordinator.connectivity.agents import Agent
-from coordinator.connectivity.capabilities import Capability
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
 from coordinator.groups.releases import release_of
@@ -68,9 +67,6 @@ def check_change(state: CoreState, body: SetInstallation) -> Declined | None:
             "use Hyper-V Server, Enterprise or Datacenter."
         )
         return Declined(ErrorCode.NO_SUCH_FEATURE, message)
-    if body.personality and not agent.supports(Capability.CHANGE_PERSONALITY):
-        message = f"The agent of node {node} is too old to change its release: update hvlab there."
-        return Declined(ErrorCode.OLD_AGENT, message)
     is_member = node in state.cache.nodes or agent.hello.cluster is not None
     if body.clustering is False and is_member:
         message = (

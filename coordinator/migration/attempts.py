@@ -264,7 +264,6 @@ class Measurements:
     memory_lost: str = ""
     source_digest: bytes = b""
     target_digest: bytes = b""
-    fallback: str = ""
 
     def merge_into(self, row: AttemptRow) -> AttemptRow:
         rounds = merge_rounds(row.rounds, self.rounds)
@@ -282,7 +281,6 @@ class Measurements:
             predicted=self.predicted or row.predicted,
             steps=tuple({**dict(self.steps), **dict(row.steps)}.items()),
             memory_lost=row.memory_lost or self.memory_lost,
-            fallback=row.fallback or self.fallback,
         )
 
 

@@ -16,7 +16,7 @@ from coordinator.txn.context import CoreContext
 from coordinator.txn.pending import Cause, Responses, Waiter
 from coordinator.txn.state import CoreState
 from protocol.error_codes import ErrorCode
-from protocol.messages import MemoryMap, PageStates, WritesForecast
+from protocol.messages import MemoryMap, PageStates
 from protocol.messages.memory_maps import map_query
 from protocol.names import PAGE_BYTES, AttemptId, Step
 
@@ -38,7 +38,6 @@ class _Watch(Waiter):
     mapped_at: float = 0.0
     asked_at: float = float("-inf")
     waiting: list[RequestId] = field(default_factory=list)
-    is_unsupported: bool = False
 
     def finish(self) -> Responses:
         waiting, self.waiting = self.waiting, []
@@ -49,12 +48,6 @@ class _Watch(Waiter):
 
     def _response(self) -> Response:
         attempt, states = self.attempt, self.states
-        if self.is_unsupported:
-            message = (
-                f"The source node of attempt {attempt} runs an older version of hvlab, which has "
-                "no memory map: restart its agent with this version."
-            )
-            return Declined(ErrorCode.MAP_UNSUPPORTED, message)
         if states is None:
             message = (
                 f"Attempt {attempt} has no memory map yet, because its source is not copying "
@@ -98,7 +91,6 @@ class MemoryMaps(Component):
     def subscribe(self, to: Subscriptions) -> None:
         to.request(ReadMemoryMap, self.on_request)
         to.message(MemoryMap, self.on_reply)
-        to.message(WritesForecast, self.on_reply)
 
     def on_request(self, request: RequestId, body: ReadMemoryMap) -> None:
         """Answer with the latest map, after asking the source for a new one if that is due."""
@@ -112,14 +104,11 @@ class MemoryMaps(Component):
         if not is_pending and not self._ask_source(attempt, watch):
             self._context.answer_all(watch.finish())
 
-    def on_reply(self, agent: Agent, reply: MemoryMap | WritesForecast) -> None:
-        """Handle a node's reply. A `WritesForecast` is the refusal of version 0.1.0."""
+    def on_reply(self, agent: Agent, reply: MemoryMap) -> None:
         watch = self._context.pending.take(_Watch, -reply.request, agent)  # see `map_query`
         if watch is None:
             return
-        if isinstance(reply, WritesForecast):
-            watch.is_unsupported = True
-        elif reply.states is not None:
+        if reply.states is not None:
             watch.states, watch.mapped_at = reply.states, self._context.state.now
         self._context.answer_all(watch.finish())
 
@@ -139,7 +128,6 @@ class MemoryMaps(Component):
         cost_s = 0.0 if watch.states is None else watch.states.cost_s
         if (
             agent is None
-            or watch.is_unsupported
             or self._attempts[attempt].step not in SENDING_STEPS
             or state.now < watch.asked_at + max(REUSE_MIN_S, REUSE_FACTOR * cost_s)
         ):

@@ -59,7 +59,6 @@ from coordinator.txn.writer import Plan, WriteSet
 from coordinator.vms.guest_services import with_node_settings
 from coordinator.vms.reconciler import VmReconciler
 from coordinator.vms.stops import RecordStopped
-from protocol.failure_causes import cause_of_released_reason, fallback_of_released_reason
 from protocol.messages import (
     AttemptAbandoned,
     CommitRequest,
@@ -211,7 +210,7 @@ class Orchestrator(Component):
                 self._record_step(active, Step.COMMIT)
                 self.dispatch(row, CommitRequested())
             case AttemptAbandoned():
-                cause = message.cause or cause_of_released_reason(message.reason, row.target)
+                cause = message.cause
                 self.dispatch(row, PeerGaveUp(is_source, message.reason, cause))
             case Ended() if message.decision is row.decision:
                 self._merge_final_report(active, message)
@@ -252,7 +251,6 @@ class Orchestrator(Component):
 
     def _merge_final_report(self, active: ActiveAttempt, ended: Ended) -> None:
         """Merge the measurements that the node deferred to keep them out of the blackout."""
-        fallback = ended.fallback or fallback_of_released_reason(ended.stop_reason)
         measurements = active.measurements
         active.measurements = replace(
             measurements,
@@ -261,7 +259,6 @@ class Orchestrator(Component):
             verified=joint_verdict(measurements.verified, ended.verified),
             reason=(ended.is_source and ended.stop_reason) or measurements.reason,
             memory_lost=measurements.memory_lost if ended.is_source else ended.stop_reason,
-            fallback=fallback or measurements.fallback,
             waited_s=max(measurements.waited_s, ended.waited_s),
             source_digest=ended.digest if ended.is_source else measurements.source_digest,
             target_digest=measurements.target_digest if ended.is_source else ended.digest,

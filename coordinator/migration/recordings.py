@@ -4,7 +4,6 @@ from dataclasses import dataclass
 
 from coordinator import preconditions
 from coordinator.connectivity.agents import Agent
-from coordinator.connectivity.capabilities import Capability
 from coordinator.events import RequestId
 from coordinator.requests import Accepted, Declined, Request, Unknown
 from coordinator.txn.component import Component, Subscriptions
@@ -58,9 +57,6 @@ class Recordings(Component):
     def on_request(self, request: RequestId, body: RecordingRequest) -> None:
         state = self._context.state
         agent = self._owner(body) if isinstance(body, StartRecording) else self._holder(body)
-        if isinstance(agent, Agent) and not agent.supports(Capability.WRITE_TRACES):
-            message = f"The agent of node {agent.node} is too old for traces: upgrade the node."
-            agent = Declined(ErrorCode.OLD_AGENT, message)
         if isinstance(agent, Declined):
             self._context.answer(request, agent)
             return

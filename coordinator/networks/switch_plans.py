@@ -5,7 +5,6 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from coordinator import preconditions, unemulated
-from coordinator.connectivity.capabilities import Capability
 from coordinator.eventlog.entries import LogEntry
 from coordinator.networks import mac_addresses, switches
 from coordinator.requests import Declined, Request
@@ -78,13 +77,9 @@ def _find(state: CoreState, node: NodeName, name: str | None) -> Switch | Declin
     agent = state.agents.by_node(node)
     if node not in state.cache.nodes:
         return preconditions.unknown_node(state, node)
-    if agent is None or not agent.supports(Capability.CHANGE_SWITCHES):
-        problem = "is not connected: start it" if agent is None else "is too old: upgrade it"
-        return Declined(
-            ErrorCode.NODE_UNREACHABLE,
-            f"The agent of node {node} {problem}.",
-            is_lab_limit=agent is not None,
-        )
+    if agent is None:
+        message = f"The agent of node {node} is not connected: start it."
+        return Declined(ErrorCode.NODE_UNREACHABLE, message)
     present = switches.of_node(state, node)
     if name is None or name_key(name) in present:
         return Switch() if name is None else present[name_key(name)]

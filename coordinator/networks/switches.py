@@ -3,7 +3,6 @@
 from dataclasses import replace
 from ipaddress import IPv4Address, IPv4Network
 
-from coordinator.connectivity.capabilities import Capability
 from coordinator.networks import mac_addresses
 from coordinator.requests import Declined
 from coordinator.txn.state import CoreState
@@ -37,9 +36,6 @@ def missing(state: CoreState, node: NodeName, spec: VmSpec) -> list[str]:
 
 def adapter_problem(state: CoreState, node: NodeName, spec: VmSpec) -> str:
     """Return why `node` cannot connect the adapters even with their switches, or ""."""
-    agent = None if spec.adapters is None else state.agents.by_node(node)
-    if agent is not None and not agent.supports(Capability.ADAPTERS):
-        return "its agent supports only one plain adapter, and must be upgraded"
     if not mac_addresses.has_room(state, node, spec):
         return "its range of MAC addresses is used up, and must be widened"
     return ""

@@ -8,7 +8,6 @@ total odd, by toggling the witness's vote or, without a witness, by removing one
 from collections.abc import Mapping, Set
 from dataclasses import replace
 
-from coordinator.connectivity.capabilities import Capability
 from coordinator.quorum import majority
 from coordinator.quorum.arbitration import holds_witness, may_acquire_witness, vote_configs
 from coordinator.quorum.voters import (
@@ -192,7 +191,7 @@ def check_vote_change(
         message = "The membership is changing: retry in a few seconds."
         return Declined(ErrorCode.VIEW_PENDING, message, waits_for="the change of membership")
     nodes = nodes - (nodes_awaiting_vote(state) - leased_members(state))
-    retiring = {each.node for each in state.agents if each.supports(Capability.WITNESS_RETIREMENT)}
+    retiring = {each.node for each in state.agents}
     for known in (*vote_configs(state), config):
         able = nodes if known.witness == config.witness else nodes & retiring
         has_witness = holds_witness(state, known, able) or may_acquire_witness(state, known, able)

@@ -4,7 +4,6 @@ It leaves a node that is stopped, evicted or drained, and follows a move of `Clu
 """
 
 from coordinator.connectivity.agents import Agent
-from coordinator.connectivity.capabilities import Capability
 from coordinator.quorum import voters
 from coordinator.quorum.arbitration import holders
 from coordinator.store.dropped_members import DropCause
@@ -41,7 +40,6 @@ def successors(state: CoreState) -> list[Agent]:
         agent
         for agent in state.agents
         if agent.node in nodes
-        and agent.supports(Capability.WITNESS_HANDOVER)
         and agent.witness is not None
         and agent.witness.state is not WitnessState.UNREACHABLE
     ]

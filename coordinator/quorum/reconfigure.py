@@ -66,9 +66,7 @@ class SetQuorumPlan(Operation[SetQuorum]):
         if row is None:
             return NO_CLUSTER
         cache = core_state.cache
-        if refusal := check_mode(mode, witness) or check_supported(
-            core_state, witness, cache.personality, cache.nodes
-        ):
+        if refusal := check_mode(mode, witness) or check_supported(witness, cache.personality):
             return refusal
         if witness is not None:
             named = quorum_disk.resolve_witness(core_state, witness)

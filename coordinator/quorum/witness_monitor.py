@@ -4,7 +4,6 @@ from collections.abc import Iterable, Sequence, Set
 from functools import partial
 
 from coordinator.connectivity.agents import Agent
-from coordinator.connectivity.capabilities import Capability
 from coordinator.eventlog import entries
 from coordinator.eventlog.entries import LogEntry
 from coordinator.quorum import handover, majority
@@ -119,8 +118,7 @@ class WitnessMonitor:
             rank=partial(handover.rank, state),
         )
         if agent is not None:
-            can_hand_over = agent.supports(Capability.WITNESS_HANDOVER)
-            leaving = handover.leaving_incarnations(state) if can_hand_over else ()
+            leaving = handover.leaving_incarnations(state)
             context.send(
                 agent, Arbitrate(context.cluster, state.term, agent.incarnation, config, leaving)
             )
@@ -141,12 +139,9 @@ class WitnessMonitor:
         self._retirement_asked_at = state.now
         view = row.view
         for agent in agents:
-            if agent.supports(Capability.WITNESS_RETIREMENT):
-                header = context.cluster, state.term, agent.incarnation
-                order = RetireWitness(
-                    *header, witness=old.witness, votes=view.votes, view=view.number
-                )
-                context.send(agent, order)
+            header = context.cluster, state.term, agent.incarnation
+            order = RetireWitness(*header, witness=old.witness, votes=view.votes, view=view.number)
+            context.send(agent, order)
 
     def reset(self) -> None:
         self._arbitration.reset()

@@ -2,7 +2,6 @@
 
 from collections.abc import Collection
 
-from coordinator.connectivity.capabilities import Capability
 from coordinator.quorum.assignment import WITNESS_KIND_BY_MODE
 from coordinator.requests import Declined
 from coordinator.storage.disks import quorum_disk
@@ -47,28 +46,18 @@ def _fits(kind: WitnessKind, required: WitnessKind) -> bool:
     return (WitnessKind.SHARE if kind is WitnessKind.CLOUD else kind) is required
 
 
-def check_supported(
-    state: CoreState, witness: Witness | None, personality: Personality, nodes: Collection[NodeName]
-) -> Declined | None:
-    """Decline a cloud witness that the personality lacks, or that `nodes` could not use."""
+def check_supported(witness: Witness | None, personality: Personality) -> Declined | None:
+    """Decline a cloud witness that the personality lacks, or that has no path."""
     if witness is None or witness.kind is not WitnessKind.CLOUD:
         return None
     if problem := personality.missing(Feature.CLOUD_WITNESS):
         return Declined(ErrorCode.PERSONALITY, f"{problem}.")
-    old = [
-        agent.node
-        for agent in state.agents
-        if agent.node in nodes and not agent.supports(Capability.CLOUD_WITNESS)
-    ]
-    if old:
-        message = f"The agent of node {old[0]} is too old for a cloud witness: upgrade hvlab there."
-    elif not witness.path:
-        message = (
-            "A folder stands in for the storage account, and the coordinator cannot create one "
-            "that all nodes reach: give its path (`hvlab quorum set --witness`)."
-        )
-    else:
+    if witness.path:
         return None
+    message = (
+        "A folder stands in for the storage account, and the coordinator cannot create one "
+        "that all nodes reach: give its path (`hvlab quorum set --witness`)."
+    )
     return Declined(ErrorCode.BAD_WITNESS, message, is_lab_limit=True)
 
 

@@ -7,8 +7,7 @@ import enum
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-UNSTATED_REVISION = 4
-"""Coordinators state their protocol revision from revision 5 on."""
+from protocol.version import VERSION, describe_other_release
 
 
 class CoordinatorState(enum.Enum):
@@ -34,7 +33,8 @@ class CoordinatorHealth:
     name: str
     state: CoordinatorState
     api: str = ""
-    revision: int = UNSTATED_REVISION
+    release: str | None = VERSION
+    """That with which it last ran. Releases up to 0.9.0 state none."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,6 +82,10 @@ class ControlPlane:
         if self.coordinators and all(other.state is CoordinatorState.DOWN for other in others):
             names = ", ".join(other.name for other in others) or "another coordinator"
             yield f"No standby coordinator can take over if {leader} fails: start {names}."
+        for other in others:
+            if other.release != VERSION:
+                reason = describe_other_release(other.release, leader)
+                yield f"Coordinator {other.name} cannot take part, because {reason}."
         failed = [member.name for member in self.etcd_members if member.has_failed]
         majority = len(self.etcd_members) // 2 + 1
         if self.etcd_members and len(self.etcd_members) - len(failed) <= majority:

@@ -81,4 +81,3 @@ def _read(row: Mapping[str, Any]) -> tuple[DroppedMember, ...]:
 
 
 DroppedMembers = Annotated[tuple[DroppedMember, ...], Form(_write, _read)]
-"""The causes have a key of their own, because earlier releases read exactly three values each."""

@@ -31,7 +31,6 @@ _GUEST = form_of(LinuxGuest)
 def spec_data(spec: VmSpec) -> dict[str, Any]:
     files = [disk.file.value for disk in spec.disks]
     of_disks = [named_data(disk) for disk in spec.disks]
-    # Not within `workload`, where released coordinators refuse an unknown key.
     others = [list(astuple(part)) for part in spec.workload.others]
     return {
         "memory_bytes": spec.memory_bytes,
@@ -102,7 +101,7 @@ StoredSpec = Annotated[VmSpec, Form(spec_data, read_spec)]
 
 
 def has_fields_stored_once(spec: VmSpec) -> bool:
-    """Released coordinators refuse these in a checkpoint's specification."""
+    """A VM's checkpoints store these only where they differ from the VM's."""
     return bool(spec.workload.others or spec.ports or spec.program)
 
 

@@ -210,11 +210,7 @@ class CreateVmPlan(VmStatePlan[CreateVm]):
         if core_state.cache.cluster is None:
             return no_cluster()
         body = replace(body, settings=releases.with_version(core_state, body.settings, is_new=True))
-        refusal = (
-            vm_checks.check_vm_name(body.vm)
-            or vm_checks.check_agents_take_name(core_state, body.vm)
-            or vm_checks.check_name_free(core_state, body.vm)
-        )
+        refusal = vm_checks.check_vm_name(body.vm) or vm_checks.check_name_free(core_state, body.vm)
         if refusal := refusal or releases.check_new(core_state, body.vm, body.node, body.settings):
             return refusal
         attached = _attachments(core_state, body)

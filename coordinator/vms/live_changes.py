@@ -10,7 +10,6 @@ from typing import Any, Protocol, TypeVar
 
 from coordinator import preconditions
 from coordinator.connectivity.agents import Agent
-from coordinator.connectivity.capabilities import Capability
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
 from coordinator.networks.switches import spec_for_node
@@ -59,15 +58,7 @@ def write_change(state: CoreState, old: VmRow, new: VmRow, summary: str) -> Writ
 
 def _check_owner(state: CoreState, vm: VmRow) -> Declined | None:
     agent = state.agents.by_incarnation(vm.owner, vm.owner_incarnation)
-    if agent is None:
-        return preconditions.source_unreachable(vm)
-    if agent.supports(Capability.LIVE_CHANGES):
-        return None
-    message = (
-        f"The agent of node {vm.owner} is too old to change a running VM: stop VM {vm.name} "
-        "first, or upgrade the node."
-    )
-    return Declined(ErrorCode.VM_ON, message, is_lab_limit=True)
+    return preconditions.source_unreachable(vm) if agent is None else None
 
 
 class _NamesVm(Protocol):
@@ -121,7 +112,7 @@ def answer_when_applied(
 
 def send_if_outdated(context: CoreContext, row: VmRow, agent: Agent) -> bool:
     """Send the specification if the owner may have an older one. Return whether it may."""
-    if not (row.revision and agent.supports(Capability.LIVE_CHANGES)):
+    if not row.revision:
         return False
     if agent.revisions.get(row.name) == (row.epoch, row.revision) and not awaits_hot_plug(row):
         return False
@@ -131,7 +122,7 @@ def send_if_outdated(context: CoreContext, row: VmRow, agent: Agent) -> bool:
         vm=row.name,
         epoch=row.epoch,
         revision=row.revision,
-        spec=expectations.for_vm(context.state, agent, spec),
+        spec=expectations.for_vm(context.state, spec),
         is_hot_plug=awaits_hot_plug(row),
         old_name=row.old_name,
     )

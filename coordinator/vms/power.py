@@ -10,7 +10,6 @@ from dataclasses import dataclass, replace
 
 from coordinator import preconditions
 from coordinator.connectivity.agents import Agent
-from coordinator.connectivity.capabilities import Capability
 from coordinator.eventlog import power as power_entries
 from coordinator.requests import Declined, Request
 from coordinator.storage.vm.memory import SHUTDOWN_TIMEOUT_S, shutdown_timeout_s
@@ -78,7 +77,7 @@ def _check_owner(state: CoreState, vm: VmRow) -> Declined | None:
     if not owner.is_online(vm.name, vm.epoch) or state.cache.group(vm.name).move_to is not None:
         message = f"VM {vm.name} is starting or moving: wait until it is Online."
         return Declined(ErrorCode.VM_PENDING, message)
-    return preconditions.check_can_pause(state, vm.owner)
+    return None
 
 
 class ShutDownVmPlan(VmStatePlan[ShutDownVm]):
@@ -155,13 +154,9 @@ class PowerReconciler:
         if is_held == row.paused == (row.name in self._ordered_paused):
             return True
         (self._ordered_paused.add if row.paused else self._ordered_paused.discard)(row.name)
-        if agent.supports(Capability.PAUSE):
-            self._context.send(
-                agent,
-                messages.PauseVm(
-                    *self._context.header(agent), vm=row.name, epoch=row.epoch, is_paused=row.paused
-                ),
-            )
+        header = self._context.header(agent)
+        order = messages.PauseVm(*header, vm=row.name, epoch=row.epoch, is_paused=row.paused)
+        self._context.send(agent, order)
         return False
 
     def shut_down(self, row: VmRow, agent: Agent) -> bool:
@@ -176,9 +171,7 @@ class PowerReconciler:
         if epoch != row.epoch:
             self._shutting_down_since[row.name] = row.epoch, (since := state.now)
         reason = _missing_service(row)
-        if not agent.supports(Capability.SHUT_DOWN):
-            reason = f"the agent of node {row.owner} is too old to ask it"
-        elif state.now - since >= timeout_s:
+        if state.now - since >= timeout_s:
             reason = f"it was still running after {timeout_s:g} s"
         if reason:
             self._context.writer.put(GiveUpShutdown(row.name, row.epoch, reason))

@@ -10,10 +10,8 @@ from coordinator.txn.state import CoreState
 from protocol.container_image import ContainerImage, Program
 from protocol.error_codes import ErrorCode
 from protocol.errors import Refused
-from protocol.names import VmSpec
 from protocol.program_files import ProgramFile
 from protocol.records import to_plain
-from protocol.revisions import revision_of
 
 HELD_BYTES_MAX = 128 << 10
 """For the programs in a VM's checkpoints. Its row must fit into a copy of the database."""
@@ -62,7 +60,7 @@ def with_program_change(state: CoreState, vm: VmRow, change: ProgramChange) -> V
     if isinstance(changeable, Declined):
         return changeable
     changed = replace(vm, spec=spec)
-    return _check_coordinators(state) or check_held_programs(changed) or changed
+    return check_held_programs(changed) or changed
 
 
 def check_held_programs(vm: VmRow) -> Declined | None:
@@ -100,15 +98,3 @@ def _changed_program(old: Program, change: ProgramChange, image: ContainerImage 
     base = replace(image.program, environment=(*image.program.environment, *kept))
     command = old.arguments[len(base.arguments) :] if change.command is None else change.command
     return replace(image, program=base).program_with(dict(change.environment), command)
-
-
-def _check_coordinators(state: CoreState) -> Declined | None:
-    """A coordinator of 0.7.0 would give the new program to the VM's checkpoints too."""
-    for other in state.control_plane.coordinators:
-        if other.revision < revision_of(VmSpec, "program_files"):
-            message = (
-                f"Coordinator {other.name} is too old for a program that changes: upgrade it, and "
-                "start it once."
-            )
-            return Declined(ErrorCode.OLD_AGENT, message, is_lab_limit=True)
-    return None

@@ -3,10 +3,8 @@
 from collections.abc import Iterable
 
 from coordinator.connectivity.agents import Agent
-from coordinator.connectivity.capabilities import Capability
 from coordinator.groups import health, holding, isolation
 from coordinator.groups.balancer import BalanceMemory
-from coordinator.groups.capabilities import may_use_released_agent
 from coordinator.groups.monitor import Failure, HealthMonitor
 from coordinator.groups.ownership import FailOver, PlaceVm, RaiseEpoch
 from coordinator.groups.starts import StartLimiter, has_run
@@ -27,7 +25,6 @@ from coordinator.vms.power import PowerReconciler
 from coordinator.vms.saving import ConsumeSavedState, RecordSaveFailure
 from coordinator.vms.stops import Deadlocked, RecordStopped, Retry
 from coordinator.vms.worklist import Worklist
-from protocol.failure_causes import cause_of_released_vm_failure
 from protocol.messages import (
     DropState,
     FailVm,
@@ -41,7 +38,7 @@ from protocol.messages import (
     VmStarted,
     VmStopped,
 )
-from protocol.names import POWERED_OFF, Decision, Epoch, Incarnation, VmName
+from protocol.names import Decision, Epoch, Incarnation, VmName
 from protocol.naming import name_key
 
 START_RETRY_S = 2.0
@@ -254,7 +251,7 @@ class VmReconciler(Component):
     def _start(self, agent: Agent, row: VmRow) -> None:
         state = self._context.state
         agent.start_requests[row.name] = (row.epoch, state.now)
-        spec = expectations.for_vm(state, agent, spec_for_node(state, agent.node, row.spec))
+        spec = expectations.for_vm(state, spec_for_node(state, agent.node, row.spec))
         kept_epoch = row.kept_epoch if isolation.awaits_resume(agent, row) else Epoch(0)
         self._context.send(
             agent,
@@ -275,11 +272,8 @@ class VmReconciler(Component):
             # The memory must not be written to a folder that the VM is about to leave.
             self._context.writer.put(AbortMove(row.name, row.move.number, "the VM is being saved"))
             return
-        dense = agent.supports(Capability.SPARSE_SAVED_STATE) and may_use_released_agent(
-            self._context.state, row.spec
-        )
         self._context.send(
-            agent, SaveVm(*self._context.header(agent), vm=row.name, epoch=row.epoch, dense=dense)
+            agent, SaveVm(*self._context.header(agent), vm=row.name, epoch=row.epoch)
         )
 
     def _resume_saved(self, agent: Agent, row: VmRow) -> None:
@@ -410,8 +404,8 @@ class VmReconciler(Component):
             saved=message.saved,
             has_run=had_guest,
             was_asked=was_asked,
-            powered_off=failure is None and _has_powered_off(agent, message),
-            cause=_failure_cause(agent, message) if failure is None else "",
+            powered_off=failure is None and message.powered_off,
+            cause=message.cause if failure is None else "",
         )
         if message.saved:  # the save was ordered before any hot plug that is still open
             reason = "it was saved meanwhile"
@@ -420,16 +414,3 @@ class VmReconciler(Component):
         if row is not None and row.assigned_bytes:  # set its startup memory aside before a restart
             self._context.writer.put(BalanceMemory(agent.node))
         self._start_next(agent, message.vm)
-
-
-def _has_powered_off(agent: Agent, message: VmStopped) -> bool:
-    """An agent before 0.7.0 says so only in the reason."""
-    if not agent.supports(Capability.POWER_OFF_REPORTS):
-        return message.reason == POWERED_OFF
-    return message.powered_off
-
-
-def _failure_cause(agent: Agent, message: VmStopped) -> str:
-    if not agent.supports(Capability.STOP_CAUSES):
-        return cause_of_released_vm_failure(message.reason)
-    return message.cause

@@ -229,7 +229,6 @@ class RenameVmPlan(Operation[RenameVm]):
             return vm
         refusal = (
             vm_checks.check_vm_name(self.body.name)
-            or vm_checks.check_agents_take_name(core_state, self.body.name)
             or vm_checks.check_name_free(core_state, self.body.name, other_than=vm.name)
             or preconditions.check_no_migration(core_state, vm)
         )

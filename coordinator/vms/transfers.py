@@ -7,8 +7,6 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from coordinator import preconditions
-from coordinator.connectivity.agents import Agent
-from coordinator.connectivity.capabilities import Capability
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
 from coordinator.groups.processors import with_host_processor
@@ -121,14 +119,10 @@ class ImportVmPlan(Operation[ImportVm]):
         key = vm_key(self.body.create.vm)
         created = VmRow.read(dict(write_set.puts)[key])
         row = self._with_saved_state(created)
-        # Older agents, which list no volumes, would reject the field.
-        if all(agent.storage and agent.storage.lists_volumes for agent in core_state.agents):
-            row = replace(row, spec=replace(row.spec, import_id=int(core_state.steady * 1000)))
+        row = replace(row, spec=replace(row.spec, import_id=int(core_state.steady * 1000)))
         agent = requirements.choose_copier(core_state, row)
         if isinstance(agent, Declined):
             return agent
-        if refusal := self._check_folder_name(agent):
-            return refusal
         row = replace(
             row,
             owner=agent.node,
@@ -144,17 +138,6 @@ class ImportVmPlan(Operation[ImportVm]):
         puts = tuple((k, row.data() if k == key else value) for k, value in write_set.puts)
         log_entry = entries.transfer_started(row.name, agent.node, self.body.folder, True)
         return replace(write_set, puts=puts, log_entries=(*write_set.log_entries, log_entry))
-
-    def _check_folder_name(self, agent: Agent) -> Declined | None:
-        """Agents up to 0.2.0 read the folder of the VM's name, which may be another export."""
-        vm, folder = self.body.create.vm, self.body.folder
-        if folder.rstrip("/").endswith(f"/{vm}") or agent.supports(Capability.RENAMED_EXPORTS):
-            return None
-        message = (
-            f"The agent of node {agent.node} is too old to import VM {vm} from a folder of another "
-            "name: upgrade it, or give the folder and the VM the name that was exported."
-        )
-        return Declined(ErrorCode.BAD_PATH, message, is_lab_limit=True)
 
     def _with_saved_state(self, row: VmRow) -> VmRow:
         """Attach the imported saved state, with the processor that it was saved on."""

@@ -1,7 +1,6 @@
 """Checks of a new VM's name and specification, and the choice of its node."""
 
 from coordinator import unemulated
-from coordinator.connectivity.capabilities import Capability
 from coordinator.groups.capacity import node_memory_bytes, offline_vms_hold_memory
 from coordinator.groups.placement import Candidates
 from coordinator.groups.placement_rules import Arrival
@@ -12,7 +11,7 @@ from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
 from coordinator.vms.create_request import CreateVm
 from protocol.error_codes import ErrorCode
-from protocol.errors import PeerTooOld, Refused
+from protocol.errors import Refused
 from protocol.names import (
     DEVICE_STATE_BYTES,
     PAGE_BYTES,
@@ -23,15 +22,12 @@ from protocol.names import (
 )
 from protocol.naming import (
     VM_NAME_HINT,
-    file_name,
-    is_file_name,
     is_vm_name,
     name_key,
     same_name,
     spellings,
 )
 from protocol.program_files import check_files
-from protocol.revisions import for_peer
 from protocol.units import exact_size
 from protocol.vm_settings.adapter_list import check_adapters
 from protocol.vm_settings.table import (
@@ -63,18 +59,6 @@ def check_vm_name(vm: VmName) -> Declined | None:
     if spellings(vm, CORE_GROUPS):
         message = f"Invalid VM name {vm!r}: it is reserved for a group of the cluster itself."
         return Declined(ErrorCode.BAD_NAME, message, is_lab_limit=True)
-    return None
-
-
-def check_agents_take_name(state: CoreState, vm: VmName) -> Declined | None:
-    """Decline a name that is no file name while an agent would use it as one."""
-    for agent in () if is_file_name(vm) else state.agents:
-        if not agent.supports(Capability.ANY_VM_NAME):
-            message = (
-                f"The agent of node {agent.node} is too old for the VM name {vm!r}: upgrade it, or "
-                f"use a name such as {file_name(vm)!r}."
-            )
-            return Declined(ErrorCode.BAD_NAME, message, is_lab_limit=True)
     return None
 
 
@@ -164,8 +148,6 @@ def check_spec(state: CoreState, spec: VmSpec, *, stays_off: bool = False) -> De
         check_adapters(spec)
     except ValueError as invalid:
         return Declined(ErrorCode.BAD_ADAPTER, str(invalid))
-    if refusal := _check_coordinators_keep(state, spec):
-        return refusal
     if spec.guest is not None:
         return _check_linux(spec, spec.guest)
     workload = spec.workload
@@ -186,20 +168,6 @@ def check_spec(state: CoreState, spec: VmSpec, *, stays_off: bool = False) -> De
         return Declined(ErrorCode.BAD_WORKLOAD, error, is_lab_limit=True)
     if error := check_workload_disks(workload, tuple(disk.size_bytes for disk in spec.disks)):
         return Declined(ErrorCode.NO_DISK, error, is_lab_limit=True)
-    return None
-
-
-def _check_coordinators_keep(state: CoreState, spec: VmSpec) -> Declined | None:
-    """Decline settings that an older coordinator would drop once it leads."""
-    for other in state.control_plane.coordinators:
-        try:
-            for_peer(spec, other.revision)
-        except PeerTooOld:
-            message = (
-                f"Coordinator {other.name} is too old for a container image, files, ports or "
-                "combined workloads, and would lose them: upgrade it, and start it once."
-            )
-            return Declined(ErrorCode.OLD_AGENT, message, is_lab_limit=True)
     return None
 
 

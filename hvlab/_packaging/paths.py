@@ -22,7 +22,6 @@ PACKAGES = (
     "linux_image",
     "protocol",
     "san",
-    "shell",
 )
 
 _PUBLIC = Path(__file__).resolve().parent.parent

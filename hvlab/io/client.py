@@ -3,7 +3,7 @@
 import asyncio
 from typing import Any
 
-from hvlab._client_errors import CliError, LeaderWithoutTls, NoApi, RequestRefused, TlsFailed
+from hvlab._client_errors import CliError, LeaderWithoutTls, NoApi, TlsFailed
 from hvlab.io.http import Transport, lost_response, redact
 from hvlab.io.leader import LeaderLocator, Replaced
 
@@ -128,13 +128,8 @@ class ApiClient:
         return self.timeout_s if _is_unavailable(error) else 0.0
 
     async def _summary(self, url: str) -> Any:
-        """Return a coordinator's status without its VMs, or with them if it is too old for that."""
-        try:
-            return await self._http.request(url, "GET", f"{STATUS}/summary", None, None)
-        except RequestRefused as exc:
-            if exc.status != NOT_FOUND:
-                raise
-        return await self._http.request(url, "GET", STATUS, None, None)
+        """Return a coordinator's status without its VMs."""
+        return await self._http.request(url, "GET", f"{STATUS}/summary", None, None)
 
     async def _redirect(self, follower: str, waited_s: float) -> str | None:
         """Return the URL of the leader that `follower` names, if the request should go there."""

@@ -38,7 +38,7 @@ from typing import Any, TypedDict
 from hvlab._packaging.paths import FORK_SERVER_NAME, FORK_SERVER_VARIABLE, ROOT, child_environment
 
 PROGRAM_GROUPS = (
-    ("coordinator", "lab.relay"),
+    ("coordinator", "lab.net.relay.io.command"),
     ("agent", "san"),
     (
         "lab",

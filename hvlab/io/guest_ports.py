@@ -38,13 +38,10 @@ class PortProbe:
         self._observer: Command | None = None
 
     async def ask(self) -> bool:
-        """A lab of 0.8.0 or earlier cannot probe, so the guest's last report has to do."""
         site = await in_thread(self._find_site)
         observer = self._observer = self._observer or site.observer()
-        listens = (await in_thread(lambda: observer.ask(*self._words))).get("listens")
-        if listens is None:
-            self.end()
-        return listens is not False
+        reply = await in_thread(lambda: observer.ask(*self._words))
+        return bool(reply["listens"])
 
     def end(self) -> None:
         if self._observer is not None:

@@ -8,12 +8,14 @@ import json
 import os
 import ssl
 from collections.abc import AsyncIterator, Callable
+from contextvars import ContextVar
 from typing import Any
 from urllib.parse import SplitResult, unquote, urlencode, urlsplit
 
 import h11
 
-from hvlab._client_errors import CliError, Inconclusive, NoApi, TlsFailed
+from hvlab._client_errors import CliError, Inconclusive, NoApi, RequestRefused, TlsFailed
+from hvlab._version import VERSION
 from hvlab.io import timeouts
 
 CONNECT_TIMEOUT_S, CLOSE_TIMEOUT_S = 15.0, 1.0
@@ -26,6 +28,13 @@ TIMED_OUT = "timed out"
 CHUNK_BYTES = 64 * 1024
 TOKEN_REFUSALS = ("token-required", "invalid-token")
 PORTS = {"http": 80, "https": 443}
+
+RELEASE_HEADER = "hvlab-release"
+ACCEPTS_ANY_RELEASE = ContextVar("accepts_any_release", default=False)
+"""Set during the commands that inspect, save or stop a cluster, which an upgrade needs."""
+
+_POLICY_HEADER = (b"content-security-policy", b"default-src 'none'; style-src 'unsafe-inline'")
+"""Tells an API that states no release from a proxy, or from another server."""
 
 
 def lost_response(reason: str) -> Inconclusive:
@@ -181,13 +190,28 @@ class Exchange:
         """Send the request and return the response's status."""
         target = f"{self._url.path}{path}" + (f"?{urlencode(params)}" if params else "")
         always = {"Content-Length": str(len(body)), "Connection": "close"}
+        if not ACCEPTS_ANY_RELEASE.get():
+            always[RELEASE_HEADER] = VERSION
         all_headers = headers | _host_headers(self._url) | always
         request = h11.Request(method=method, target=target, headers=[*all_headers.items()])
         for part in (request, h11.Data(data=body), h11.EndOfMessage()):
             self._writer.write(self._http.send(part) or b"")
         while True:
             if isinstance(event := await self._next_event(), h11.Response):
+                if method == "GET" and not ACCEPTS_ANY_RELEASE.get():
+                    self._check_release(event)
                 return event.status_code
+
+    def _check_release(self, response: h11.Response) -> None:
+        """Refuse an API up to 0.9.0. A later one refuses this client itself."""
+        headers = list(response.headers)
+        if _POLICY_HEADER in headers and RELEASE_HEADER.encode() not in dict(headers):
+            message = (
+                f"the API at {redact(self._url.geturl())} runs hvlab 0.9.0 or earlier, but this is "
+                f"hvlab {VERSION}: stop the cluster, install one release on every machine, and "
+                "start it again"
+            )
+            raise RequestRefused(409, "other-release", message, {})
 
     async def chunks(self) -> AsyncIterator[bytes]:
         """Yield the response body as it arrives."""

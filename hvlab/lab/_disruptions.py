@@ -44,7 +44,5 @@ def read_account(checker: Command | None, clients: Sequence[Mapping[str, Any]]) 
         raise Refused("only the checker observes disruptions: give the lab check=True")
     outages = [{"vm": each["vm"], **row} for each in clients for row in each.get("outages", ())]
     reply = checker.ask("disruptions", json.dumps(outages))
-    if "disruptions" not in reply:
-        raise Inconclusive("the lab runs an older hvlab, which does not observe disruptions")
     disruptions = [read(Disruption, row) for row in reply["disruptions"]]
     return Account(disruptions, reply["vms"], reply["unobserved"])

@@ -131,8 +131,8 @@ async def _time_line(lab: Lifetime) -> list[Entry]:
 
 
 def _fault_entry(row: Mapping[str, Any], steady_offset_s: float | None) -> Entry:
-    step_s = 0.0  # an older lab does not tell
-    if steady_offset_s is not None and "boottime_s" in row:
+    step_s = 0.0
+    if steady_offset_s is not None:
         step_s = row["at"] - (row["boottime_s"] + steady_offset_s)
     return Entry(row["at"], step_s, "fault", f"{row['id']} {row['change']}: {row['fault']}")
 

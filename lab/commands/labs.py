@@ -23,6 +23,7 @@ from cli.io.runner import LiveRunner, prompt_terminal, run
 from cli.io.terminal import Terminal
 from cli.session import Json, examples
 from hvlab._packaging.paths import child_environment
+from hvlab.io.http import ACCEPTS_ANY_RELEASE
 from lab.common.errors import LabError, NoSuchLab, TopologyChanged
 from lab.containers.shared_folder import shared_lab
 from lab.deploy.applied import not_applied
@@ -75,12 +76,15 @@ def find_lab(name: str | None, *, may_be_stopped: bool = False) -> LabRecord:
             f"the host, use {compose_command(project)} with logs, stop, down, kill or pause"
         )
     try:
-        return home().lab(name, may_be_stopped=may_be_stopped)
+        record = home().lab(name, may_be_stopped=may_be_stopped)
     except NoSuchLab as exc:
         if name is not None or not os.environ.get("HVLAB_API") or home().running():
             raise
         local = f". On this machine, {exc}" if home().labs() else ""  # it names the stopped labs
         raise NoSuchLab(NOT_ON_THIS_MACHINE + local) from exc
+    if not ACCEPTS_ANY_RELEASE.get():
+        record.check_release()
+    return record
 
 
 def enter_lab(name: str | None, *, may_be_stopped: bool = False) -> LabRecord:

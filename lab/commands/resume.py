@@ -51,7 +51,6 @@ from lab.process.home import (
     already_running,
     find_record,
     locked,
-    replace_file,
     witness_path,
     write_record,
 )
@@ -62,6 +61,7 @@ from lab.topology.checks import check_machine
 from lab.topology.san import witness_lun
 from lab.topology.topology import VM_FILE_KEYS, Topology, dump_topology, parse_topology
 from lab.topology.unemulated import require_emulated
+from protocol.io.atomic_file import replace_file
 from protocol.vm_settings.drives import is_windows_path
 
 STORAGE_WAIT_S = 10.0
@@ -94,6 +94,8 @@ async def resume(
             with locked(folder / PROVISIONING, wait=False) as is_free:
                 if not is_free:
                     raise already_running(topology.name)
+        if record is not None:
+            record.check_release()
         # Without an API, the last start was interrupted, and the command lines are incomplete.
         is_live = record is not None and record.is_running() and bool(record.api)
         is_complete = record is not None and is_live and not (record.exited() or is_unfinished)

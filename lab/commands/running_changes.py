@@ -4,7 +4,6 @@ import dataclasses
 from collections.abc import Sequence
 
 from cli.io.client import Client
-from lab.common.errors import LabError
 from lab.common.polling import until
 from lab.deploy import supervisor
 from lab.deploy.launch import Launch, Programs, with_links
@@ -13,10 +12,8 @@ from lab.deploy.provisioning import Note
 from lab.faults.wires import faults as network_faults
 from lab.net.fabric.layout import Layout
 from lab.net.fabric.loopback import running_layout
-from lab.net.relay.client import request_relay
 from lab.net.relay.plan import relayed_networks
 from lab.process.home import LabRecord, update_record
-from lab.process.procfs import is_running
 from lab.process.spawn import terminate
 from lab.topology.changes import Change, Kind, compare, settings_of
 from lab.topology.topology import Topology
@@ -49,11 +46,6 @@ def reason_to_stop(
             return f"{listed}; the lab was started without virtual switches"
     elif any(change.kind is Kind.NODE for change in changes):
         return f"{listed}; a new node changes the addresses of the {record.fabric} fabric"
-    if any(is_running(relay.process) for relay in record.relays):
-        try:
-            request_relay(record, {"do": "reload", "dry_run": True})
-        except LabError:
-            return f"{listed}; the lab's relay was started by an earlier release"
     return ""
 
 

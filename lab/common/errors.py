@@ -47,6 +47,10 @@ class LabRunning(LabError):
     """A lab of this name is already running or starting."""
 
 
+class LabOfOtherRelease(LabError):
+    """The lab runs, and another release of hvlab has started it."""
+
+
 class LabExists(LabError):
     """A stopped lab of this name exists, and starting a new one would destroy its data."""
 

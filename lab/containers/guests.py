@@ -69,14 +69,14 @@ def start_switch(topology: Topology, environ: Mapping[str, str]) -> None:
     folder = environ[FOLDER_VARIABLE]
     networks = list(guest_networks(topology).values())
     write_networks(Path(folder), networks)
-    keep_running((sys.executable, "-m", "lab.vmswitch", "--foreground", folder))
+    keep_running((sys.executable, "-m", "lab.net.vmswitch.io.command", "--foreground", folder))
     lab = shared_lab()
     if lab is not None:
         _link_to_lab_folder(Path(folder), lab.state_dir)
     if lab is not None and (served := vm_networks(topology, networks)):
         listeners = lab.state_dir / "relay.json"
         listeners.write_text("[]", encoding="utf-8")  # no traffic between hosts passes this relay
-        program = (sys.executable, "-m", "lab.relay")
+        program = (sys.executable, "-m", "lab.net.relay.io.command")
         keep_running(relay_argv(program, lab, listeners, served.values()))
 
 

@@ -29,7 +29,6 @@ from lab.process.home import (
     NodeRecord,
     SanRecord,
     StoreRecord,
-    replace_file,
     update_record,
     write_record,
 )
@@ -40,7 +39,9 @@ from lab.topology.installation import agent_options
 from lab.topology.isos import drive_folders, iso_files
 from lab.topology.san import SAN, witness_lun
 from lab.topology.topology import Topology, dump_topology
+from protocol.io.atomic_file import replace_file
 from protocol.records import to_plain
+from protocol.version import VERSION
 
 STARTS_PER_TIMEOUT = 16
 """Processes that start together share the processors, so more than these get more time."""
@@ -55,7 +56,7 @@ class Programs:
     agent: tuple[str, ...] = (sys.executable, "-m", "agent")
     coordinator: tuple[str, ...] = (sys.executable, "-m", "coordinator")
     san: tuple[str, ...] = (sys.executable, "-m", "san")
-    relay: tuple[str, ...] = (sys.executable, "-m", "lab.relay")
+    relay: tuple[str, ...] = (sys.executable, "-m", "lab.net.relay.io.command")
 
     def agent_argv(
         self,
@@ -247,7 +248,7 @@ class Launch:
         )
         if previous is not None:  # keep its addresses, in case this start is interrupted too
             self.record = dataclasses.replace(
-                previous.without_processes(), api="", boot_id=boot_id()
+                previous.without_processes(), api="", boot_id=boot_id(), release=VERSION
             )
         if topology.san is None:  # a start that was to add one has failed
             self.record = dataclasses.replace(self.record, sans=())

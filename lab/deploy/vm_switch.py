@@ -28,7 +28,9 @@ def agent_options(
     config = {
         "node": node,
         "socket": str(socket_path(folder)),
-        "command": [sys.executable, "-m", "lab.vmswitch", str(folder)] if starts_switch else [],
+        "command": [sys.executable, "-m", "lab.net.vmswitch.io.command", str(folder)]
+        if starts_switch
+        else [],
         "tunnels": tunnels,
     }
     return ("--vm-switch", json.dumps(config))

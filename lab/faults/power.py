@@ -262,14 +262,14 @@ class NodePower:
         self.memory_given_up += [row for row in logged if row["vm"] not in named]
 
     async def _stop_vms(self, cluster: Client) -> None:
-        with contextlib.suppress(CliError):  # the quorum is gone, or the coordinator is too old
+        with contextlib.suppress(CliError):  # the quorum is gone
             async for _ in Poll(SERVICE_STOP_TIMEOUT_S, POLL_INTERVAL_S):
                 if not (await cluster.post(path("nodes", self.node, "stop-vms")))["remaining"]:
                     break
 
     async def _stop_service(self, cluster: Client) -> None:
         where = path("nodes", self.node)
-        with contextlib.suppress(CliError):  # a coordinator of an earlier release lacks the route
+        with contextlib.suppress(CliError):  # the node is stopped even if it cannot be drained
             await _post_when_idle(cluster, f"{where}/shut-down")
             async for _ in Poll(DRAIN_TIMEOUT_S, POLL_INTERVAL_S):
                 if not (await cluster.node(self.node))["draining"]:
@@ -306,7 +306,6 @@ class NodePower:
                 return True
             await self._start_service()
             row = await cluster.node(self.node)
-            # A coordinator of an earlier release does not report "joined".
-            if row["state"] in ("Up", "Paused") and row.get("joined", True):
+            if row["state"] in ("Up", "Paused") and row["joined"]:
                 return True
         return None

@@ -1,4 +1,4 @@
-"""Generates the diagrams of docs/internals/state-machines.md: `python -m lab.diagrams [FILE]`.
+"""Generates docs/internals/state-machines.md: `python -m lab.manual.diagrams [FILE]`.
 
 Without a file, prints all of them. With one, replaces the text between each `<!-- printed: NAME
 -->` line and the following `<!-- end -->` line.
@@ -231,3 +231,7 @@ def main() -> None:
         return
     for name, render in DIAGRAMS.items():
         sys.stdout.write(f"<!-- printed: {name} -->\n{render()}<!-- end -->\n\n")
+
+
+if __name__ == "__main__":
+    main()

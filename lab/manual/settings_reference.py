@@ -93,3 +93,7 @@ def render() -> str:
 
 def main() -> None:
     Path(sys.argv[1]).write_text(render())
+
+
+if __name__ == "__main__":
+    main()

@@ -30,8 +30,5 @@ def to_timestamp(steady_s: float) -> float:
 
 
 def cluster_shift_s(status: Mapping[str, Any]) -> float:
-    """Return what to add to the steady time of a cluster on this machine to get this process's.
-
-    The status of an older coordinator has no offset. Its times are taken as they are.
-    """
-    return STEADY_OFFSET_S - float(status.get("steady_offset_s", STEADY_OFFSET_S))
+    """Return what to add to the steady time of a cluster on this machine to get this process's."""
+    return STEADY_OFFSET_S - float(status["steady_offset_s"])

@@ -37,11 +37,19 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, TypeVar
 
-from lab.common.errors import LabError, LabExists, LabRunning, NoSuchLab, UnknownNode
+from lab.common.errors import (
+    LabError,
+    LabExists,
+    LabOfOtherRelease,
+    LabRunning,
+    NoSuchLab,
+    UnknownNode,
+)
 from lab.process.procfs import Process, boot_id, is_running
 from protocol.io.atomic_file import replace_file
 from protocol.json_text import parse_json
 from protocol.naming import resolve
+from protocol.version import UNSTATED_RELEASE, VERSION
 
 FORMAT = 1
 PROVISIONING = "provisioning"
@@ -163,6 +171,9 @@ class LabRecord:
 
     endpoints: tuple[EndpointRecord, ...] = ()
     """The nodes' WinRM endpoints, if any."""
+
+    release: str | None = VERSION
+    """The release that has started the lab. Those up to 0.9.0 recorded none."""
 
     @property
     def topology_path(self) -> Path:
@@ -293,6 +304,16 @@ class LabRecord:
         """
         return self.boot_id == boot_id() and any(is_running(process) for process in self.processes)
 
+    def check_release(self) -> None:
+        """Raise `LabOfOtherRelease` if the lab runs, and another release has started it."""
+        if self.release != VERSION and self.is_running():
+            raise LabOfOtherRelease(
+                f"lab {self.name!r} runs hvlab {self.release or UNSTATED_RELEASE}, but this is "
+                f"hvlab {VERSION}: stop it with hvlab down --keep --name {self.name}, and start "
+                f"it with hvlab up --name {self.name}. To keep its VMs' memory, run hvlab cluster "
+                f"stop --name {self.name} first"
+            )
+
     def public(self) -> dict[str, Any]:
         """Return the output of `hvlab up --json`."""
         return {
@@ -371,8 +392,6 @@ def unused_name(path: Path) -> Path:
 def write_record(record: LabRecord) -> None:
     """Replace lab.json atomically."""
     data = {"format": FORMAT, **dataclasses.asdict(record), "state_dir": str(record.state_dir)}
-    if not record.endpoints:
-        del data["endpoints"]  # 0.1.0 refuses keys that it does not know
     replace_file(record.state_dir / "lab.json", json.dumps(data, indent=1))
 
 
@@ -406,6 +425,7 @@ def read_record(folder: Path) -> LabRecord | None:
             sans=sans,
             relays=relays,
             endpoints=endpoints,
+            release=data.pop("release", None),
             **data,
         )
     except FileNotFoundError:

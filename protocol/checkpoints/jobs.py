@@ -5,7 +5,6 @@ from dataclasses import dataclass, field, replace
 
 from protocol.checkpoints.tree import Checkpoint, Tree
 from protocol.names import Epoch, SavedState
-from protocol.revisions import added_in
 
 PREPARATION = 0
 """The attempt in which an apply only builds its files, while the guest still runs."""
@@ -51,8 +50,8 @@ class Job:
     checkpoint: Checkpoint | None = None
     ids: tuple[int, ...] = ()
     folder: str = ""
-    freezes: bool = field(default=False, metadata=added_in(8))
-    fallback: SavedState | None = field(default=None, metadata=added_in(8))
+    freezes: bool = field(default=False, metadata={"optional": True})
+    fallback: SavedState | None = field(default=None, metadata={"optional": True})
 
     @property
     def subject(self) -> Checkpoint:

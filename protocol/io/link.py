@@ -11,15 +11,14 @@ from typing import Self
 from protocol.auth.handshake import Service
 from protocol.auth.io.authenticator import Authenticator, Channel
 from protocol.auth.session import Session
-from protocol.codec import encode_frame, sender_revision
-from protocol.errors import FrameTruncated, PeerUnreachable, ProtocolError, Refused
+from protocol.codec import encode_frame
+from protocol.errors import FrameTruncated, OtherRelease, PeerUnreachable, ProtocolError, Refused
 from protocol.framing import FrameReader
 from protocol.io import timeouts
 from protocol.io.local_addresses import (
     bind_even_if_absent,
 )
-from protocol.messages import Message
-from protocol.revisions import BASE_REVISION, PROTOCOL_REVISION
+from protocol.messages import HelloRejected, Message
 
 READ_BYTES = 16 * 1024
 
@@ -46,7 +45,7 @@ With a cluster secret, only authenticated ones count.
 """
 
 FIRST_MESSAGE_WAIT_S = 1.0
-"""How long a server without a secret waits to see whether a client starts a handshake."""
+"""How long a server waits to see whether a client starts a handshake, or is of another release."""
 
 
 @contextlib.contextmanager
@@ -82,8 +81,6 @@ class Link:
         self.local: tuple[str, int] = writer.get_extra_info("sockname")[:2]
         self.peer = peer or f"{self.remote[0]}:{self.remote[1]}"
         """The peer's name for errors and logs. Update it once the peer has identified itself."""
-        self.peer_revision = BASE_REVISION
-        """The newest revision that the peer's messages have shown. Nothing newer is sent."""
         self.send_timeout_s = send_timeout_s
         self._reader = reader
         self._writer = writer
@@ -113,15 +110,17 @@ class Link:
     async def admit(self, auth: Authenticator) -> bool:
         """Run the handshake as the listening side. Return False if the peer was refused.
 
-        Raises `NotAuthenticated` if the handshake fails.
+        Raises `NotAuthenticated` if the handshake fails. A node of another release is refused.
         """
-        if auth.secret is not None:
-            self._use(await auth.accept(Service.CONTROL, self._channel()))
-            return True
-        first = None
-        with contextlib.suppress(TimeoutError, ProtocolError):  # the next read raises it again
+        self._use(await auth.accept(Service.CONTROL, self._channel()))
+        try:
             async with timeouts.timeout(FIRST_MESSAGE_WAIT_S):
                 first = await self.peek()
+        except OtherRelease as other:
+            auth.failures.record(other.node, self.remote[0], other.reason)
+            return False
+        except (TimeoutError, ProtocolError):  # the next read raises the latter again
+            return True
         refusal = None if first is None else auth.check_first(first, self.remote[0])
         if refusal is not None:
             await self.send(refusal)
@@ -151,7 +150,7 @@ class Link:
         if self._writer.transport.get_write_buffer_size() > TRY_SEND_BYTES_MAX:
             return False
         try:
-            frame = encode_frame(message, revision=self.peer_revision)
+            frame = encode_frame(message)
         except ProtocolError:
             return False
         self._write(frame)
@@ -159,7 +158,7 @@ class Link:
 
     async def send(self, message: Message) -> None:
         """Queue `message`, preserving call order. Returning does not imply delivery."""
-        frame = encode_frame(message, revision=self.peer_revision)
+        frame = encode_frame(message)
         try:
             with translate_link_errors(self.peer):
                 async with timeouts.timeout(self.send_timeout_s), self._send_lock:
@@ -234,13 +233,14 @@ class Link:
         except FrameTruncated as exc:
             self._abort()
             raise PeerUnreachable(f"the link to {self.peer} failed: {exc}") from exc
+        except OtherRelease as exc:
+            self.try_send(HelloRejected(str(exc)))  # every release reads this message
+            self._writer.close()
+            raise
         except (PeerUnreachable, ProtocolError):
             self._abort()
             raise
-        message = self._received.popleft()
-        if self.peer_revision < PROTOCOL_REVISION:
-            self.peer_revision = max(self.peer_revision, sender_revision(message))
-        return message
+        return self._received.popleft()
 
     async def _maybe_yield(self) -> None:
         # Neither read nor drain yields while data or buffer space is available.

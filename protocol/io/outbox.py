@@ -5,7 +5,6 @@ from typing import Generic, TypeVar
 
 from protocol.io.link import Link
 from protocol.messages import Message
-from protocol.revisions import revision_of
 
 M = TypeVar("M", bound=Message)
 
@@ -24,10 +23,6 @@ class Outbox(Generic[M]):
     def __len__(self) -> int:
         """Return the number of queued messages."""
         return self._queue.qsize()
-
-    def can_send(self, kind: type[M]) -> bool:
-        """Return whether the peer is known to understand messages of this kind."""
-        return revision_of(kind) <= self._link.peer_revision
 
     def put(self, message: M) -> None:
         if self._unsent == 0 and self._link.try_send(message):

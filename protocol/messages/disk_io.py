@@ -3,7 +3,6 @@
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import ClassVar
 
 from protocol.disks import DiskId
 from protocol.names import Incarnation, NetworkName, VmName
@@ -48,8 +47,6 @@ class DiskIoReported:
 
     `local` is the I/O to local storage, and is always sent.
     """
-
-    wire_revision: ClassVar[int] = 4
 
     incarnation: Incarnation
     local: DiskIo

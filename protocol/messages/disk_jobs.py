@@ -6,7 +6,6 @@ from dataclasses import dataclass, field
 from protocol.messages.header import Header
 from protocol.names import NodeName, VhdKind, VmDisk
 from protocol.records import NOT_STORED
-from protocol.revisions import added_in
 
 CANCELLED = "an operator cancelled it"
 
@@ -68,7 +67,9 @@ class VhdStep:
     )
     """As in `VmSpec`, for the files that the job changes."""
 
-    is_disk_image: bool = field(default=False, compare=False, metadata=NOT_STORED | added_in(5))
+    is_disk_image: bool = field(
+        default=False, compare=False, metadata=NOT_STORED | {"optional": True}
+    )
     """In an order: `file` is a VM's disk image, which may be raw, and smaller than the disk."""
 
     @property

@@ -5,7 +5,6 @@ from dataclasses import dataclass, field
 from protocol.messages.header import Header
 from protocol.migration_options import DEFAULT_MIGRATION_OPTIONS, MigrationOptions
 from protocol.names import Epoch, VmName
-from protocol.revisions import added_in
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,7 +74,7 @@ class SampleWrites(Header):
     longest_s: float
     options: MigrationOptions = DEFAULT_MIGRATION_OPTIONS
     known: tuple[Window, ...] = ()
-    is_brief: bool = field(default=False, metadata=added_in(6, advisory=True))
+    is_brief: bool = field(default=False, metadata={"optional": True})
     """Do not repeat the windows, because a drain waits for the reply."""
 
 

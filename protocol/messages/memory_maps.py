@@ -1,8 +1,6 @@
 """The query for the map of a migrating VM's memory, and its reply.
 
-An agent drops its link on an unknown message, so the query is a special form of `SampleWrites`. An
-agent of version 0.1.0 refuses that form with a `WritesForecast`. A coordinator of that version
-never sends it, and so never receives a `MemoryMap`.
+The query is a special form of `SampleWrites`.
 """
 
 from dataclasses import dataclass, field

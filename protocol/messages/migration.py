@@ -32,13 +32,13 @@ class StreamHello:
     stream: int
     streams: int
     generation: int
-    capabilities: tuple[str, ...]
+    wants_cached_pages: bool = False
     round: int = 0
 
 
 @dataclass(frozen=True, slots=True)
 class StreamAccepted:
-    """The target accepts the connection. `capabilities` are those that both sides support.
+    """The target accepts the connection.
 
     In connection generation `generation` this stream delivered `rounds` complete rounds and
     `batches` batches of the next one, all of which are in the target's memory.
@@ -48,7 +48,7 @@ class StreamAccepted:
 
     attempt: AttemptId
     stream: int
-    capabilities: tuple[str, ...]
+    has_cached_pages: bool = False
     generation: int = 0
     rounds: int = 0
     batches: int = 0

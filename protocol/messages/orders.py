@@ -23,7 +23,6 @@ from protocol.names import (
     VoteConfig,
     Witness,
 )
-from protocol.revisions import added_in
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,8 +30,6 @@ class Welcome(Header):
     """The sender leads `cluster` in `term`. An unclustered node joins on receiving this."""
 
     timing: Timing
-    revision: int = field(default=0, metadata=added_in(4, advisory=True))
-    """The coordinator's `PROTOCOL_REVISION`; 0 up to release 0.5.0."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,15 +78,13 @@ class Arbitrate(Header):
     """
 
     votes: VoteConfig
-    leaving: tuple[Incarnation, ...] = field(default=(), metadata=added_in(3))
+    leaving: tuple[Incarnation, ...] = field(default=(), metadata={"optional": True})
     """Holders that leave on purpose. The witness is taken from them without waiting."""
 
 
 @dataclass(frozen=True, slots=True)
 class RetireWitness(Header):
     """Record `view` and its `votes` in the `witness` that they replace, once nobody holds it."""
-
-    wire_revision: ClassVar[int] = 3
 
     witness: Witness
     votes: VoteConfig
@@ -158,13 +153,11 @@ class StopVm(Header):
 class SaveVm(Header):
     """Save the memory of `vm` at `epoch` to a file and stop it.
 
-    The reply is `VmStopped`, or `VmNotSaved` if the guest keeps running. `dense` asks for the
-    format that released agents can restore, which takes space for unused pages too.
+    The reply is `VmStopped`, or `VmNotSaved` if the guest keeps running.
     """
 
     vm: VmName
     epoch: Epoch
-    dense: bool = field(default=False, metadata={"optional": True})
 
 
 @dataclass(frozen=True, slots=True)
@@ -196,7 +189,7 @@ class Reserve(Header):
     is_paused: bool = field(default=False, metadata={"optional": True})
     """The guest keeps the hold `SUSPEND` on the target."""
 
-    checks_memory: bool = field(default=False, metadata=added_in(4, advisory=True))
+    checks_memory: bool = field(default=False, metadata={"optional": True})
     """Report the digest of the memory in `Ended`."""
 
 
@@ -220,7 +213,7 @@ class Migrate(Header):
     rates: tuple[tuple[NetworkName, int], ...] = ()
     max_concurrent: int = 1
     target_certificate: bytes = b""
-    checks_memory: bool = field(default=False, metadata=added_in(4, advisory=True))
+    checks_memory: bool = field(default=False, metadata={"optional": True})
     """Report the digest of the memory in `Ended`."""
 
     def rate_on(self, network: NetworkName) -> int:

@@ -76,7 +76,7 @@ class OutstandingPages:
 class PageRequest:
     """The guest has faulted on these pages (S14). Send them before all others.
 
-    Without pages, it acknowledges the next batch. Sources up to 0.4.0 ignore that.
+    Without pages, it acknowledges the next batch.
     """
 
     wire_tag: ClassVar[str] = "PagesWanted"

@@ -5,7 +5,6 @@ from dataclasses import dataclass, field
 
 from protocol.messages.header import Header
 from protocol.names import Epoch, VmName
-from protocol.revisions import added_in
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,10 +41,10 @@ class GuestReport:
     heartbeat: GuestHeartbeat
     name: str = ""
     addresses: tuple[str, ...] = ()
-    is_ready: bool | None = field(default=None, metadata=added_in(5, advisory=True))
+    is_ready: bool | None = field(default=None, metadata={"optional": True})
     """As `agent/vm/qemu/integration.py` defines it. None if the guest is older than 0.7.0."""
 
-    ports: tuple[int, ...] | None = field(default=None, metadata=added_in(6, advisory=True))
+    ports: tuple[int, ...] | None = field(default=None, metadata={"optional": True})
     """The ports that listen. None if it does not say."""
 
 

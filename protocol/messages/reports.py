@@ -25,7 +25,6 @@ from protocol.names import (
     WitnessState,
 )
 from protocol.processors import DEFAULT_PROCESSOR, Processor
-from protocol.revisions import added_in
 
 
 @dataclass(frozen=True, slots=True)
@@ -121,23 +120,11 @@ class Hello:
 
     processor: Processor = DEFAULT_PROCESSOR
     installation: Installation = DEFAULT_INSTALLATION
-    linux_problem: str | None = field(default=None, metadata={"optional": True})
-    """What the node lacks to run Linux guests; empty if nothing, None if its agent cannot."""
+    linux_problem: str | None = None
+    """What the node lacks to run Linux guests; empty if nothing, None if it was not probed."""
 
-    exports_settings: bool = field(default=False, metadata={"optional": True})
-    """Whether the agent understands the `settings` of `TransferFiles`."""
-
-    reconfigures_vms: bool = field(default=False, metadata={"optional": True})
-    """Whether the agent understands `ReconfigureVm`, `PauseVm` and `ShutDownVm`."""
-
-    has_local_storage: bool = field(default=False, metadata={"optional": True})
-    """Whether the agent understands locations such as `hv1:/VMs`."""
-
-    runs_disk_jobs: bool = field(default=False, metadata={"optional": True})
-    """Whether the agent understands `RunDiskJob`."""
-
-    revision: int = field(default=0, metadata={"optional": True})
-    """The agent's `PROTOCOL_REVISION`; 0 up to release 0.2.0. It replaces further flags."""
+    has_local_storage: bool = False
+    """Whether VMs can have files on the node's drive C:. A simulated node has no such drive."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -167,12 +154,10 @@ class Pong(Header):
     cached_images: tuple[CachedImage, ...] = ()
     delta: PongDelta | None = field(default=None, metadata={"optional": True})
     no_carrier: tuple[NetworkName, ...] = field(default=(), metadata={"optional": True})
-    lease_gap_s: float = field(default=0.0, metadata=added_in(3, advisory=True))
+    lease_gap_s: float = field(default=0.0, metadata={"optional": True})
     """The length of the guests' pauses for lack of a lease that ended since the last report."""
 
-    linux_tracking: LinuxTracking = field(
-        default=LinuxTracking.KERNEL, metadata=added_in(8, advisory=True)
-    )
+    linux_tracking: LinuxTracking = field(default=LinuxTracking.KERNEL, metadata={"optional": True})
 
 
 @dataclass(frozen=True, slots=True)
@@ -204,8 +189,6 @@ class WitnessChanged(Header):
 @dataclass(frozen=True, slots=True)
 class WitnessRetired(Header):
     """The former witness has recorded `view` and the votes `index`, and has no holder."""
-
-    wire_revision: ClassVar[int] = 3
 
     index: int
     view: ViewNumber
@@ -255,13 +238,13 @@ class VmStopped(Header):
     epoch: Epoch
     reason: str = ""
     saved: bool = False
-    has_run: bool = field(default=False, metadata=added_in(4, advisory=True))
+    has_run: bool = field(default=False, metadata={"optional": True})
     """In the answer to a start: the guest has already run and ended at this epoch."""
 
-    powered_off: bool = field(default=False, metadata=added_in(5, advisory=True))
+    powered_off: bool = field(default=False, metadata={"optional": True})
     """The guest has turned itself off, which is no failure. `reason` is then `POWERED_OFF`."""
 
-    cause: str = field(default="", metadata=added_in(7, advisory=True))
+    cause: str = field(default="", metadata={"optional": True})
     """A code of `protocol.failure_causes`, if one applies."""
 
 
@@ -341,10 +324,10 @@ class RoundRecord:
     nic_bytes: int | None = None
     compared_pages: int = field(default=0, metadata={"optional": True})
     compare_s: float = field(default=0.0, metadata={"optional": True})
-    resent_bytes: int = field(default=0, metadata=added_in(3, advisory=True))
-    round_trip_s: float | None = field(default=None, metadata=added_in(3, advisory=True))
-    guest_wait_s: float | None = field(default=None, metadata=added_in(3, advisory=True))
-    overlap_s: float = field(default=0.0, metadata=added_in(7, advisory=True))
+    resent_bytes: int = field(default=0, metadata={"optional": True})
+    round_trip_s: float | None = field(default=None, metadata={"optional": True})
+    guest_wait_s: float | None = field(default=None, metadata={"optional": True})
+    overlap_s: float = field(default=0.0, metadata={"optional": True})
 
     @property
     def sending_s(self) -> float:
@@ -428,8 +411,5 @@ class Ended(Header):
     rounds: tuple[RoundRecord, ...] = ()
     stop_reason: str = ""
     waited_s: float = 0.0
-    digest: bytes = field(default=b"", metadata=added_in(4, advisory=True))
+    digest: bytes = field(default=b"", metadata={"optional": True})
     """The digest of all the memory that this side handed over or received, if that was ordered."""
-
-    fallback: str = field(default="", metadata=added_in(5, advisory=True))
-    """Set only by releases up to 0.9.0, in which a post-copy could turn into a pre-copy."""

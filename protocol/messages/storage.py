@@ -27,7 +27,6 @@ from protocol.names import (
     VmName,
     VolumeName,
 )
-from protocol.revisions import added_in
 
 OTHER_FILES_MAX = 20
 
@@ -117,10 +116,10 @@ class RemoveFiles(Header):
     only: tuple[str, ...] = field(default=(), metadata={"optional": True})
     """If not empty, nothing is removed but these files, and hvlab's own in these folders."""
 
-    nodes_without_children: tuple[NodeName, ...] = field(default=(), metadata=added_in(3))
+    nodes_without_children: tuple[NodeName, ...] = field(default=(), metadata={"optional": True})
     """As in `VmSpec`, for the files that are to be removed."""
 
-    abandoned_children: tuple[str, ...] = field(default=(), metadata=added_in(3))
+    abandoned_children: tuple[str, ...] = field(default=(), metadata={"optional": True})
     """Disks on evicted nodes that an operator has given up. Their records keep no file."""
 
 
@@ -142,9 +141,7 @@ class VolumeLocation(Header):
     mode: VolumeMode
     networks: tuple[NetworkName, ...]
     is_resilient: bool = field(default=False, metadata={"optional": True})
-    save_reserves: tuple[tuple[VmName, int], ...] = field(
-        default=(), metadata=added_in(6, advisory=True)
-    )
+    save_reserves: tuple[tuple[VmName, int], ...] = field(default=(), metadata={"optional": True})
     """For the owner: the bytes to keep for the saved state in each of these VM folders."""
 
 
@@ -270,7 +267,7 @@ class FilesRemoved(Header):
     others: tuple[str, ...] = field(default=(), metadata={"optional": True})
     """Up to `OTHER_FILES_MAX` files that stay, besides those in `keep`."""
 
-    children: tuple[RecordedChild, ...] = field(default=(), metadata=added_in(3, advisory=True))
+    children: tuple[RecordedChild, ...] = field(default=(), metadata={"optional": True})
     """Up to `OTHER_FILES_MAX` disks whose parents would otherwise have been removed."""
 
 

@@ -23,7 +23,7 @@ class TransferFiles(Header):
     is_import: bool
     target: VmSpec | None = field(default=None, metadata={"optional": True})
     settings: tuple[tuple[str, bytes], ...] = field(default=(), metadata={"optional": True})
-    """Names and JSON values for an export. Sent only if `Hello` has `exports_settings`."""
+    """Names and JSON values for an export."""
 
     tree: Tree | None = field(default=None, metadata={"optional": True})
     """The checkpoints of a VM without a home."""

@@ -1,7 +1,6 @@
 """Messages by which the coordinator learns whether the nodes can use a new witness."""
 
 from dataclasses import dataclass
-from typing import ClassVar
 
 from protocol.messages.header import Header
 from protocol.names import Witness
@@ -11,8 +10,6 @@ from protocol.names import Witness
 class ProbeWitness(Header):
     """Try the witness without acquiring it. The reply is `WitnessProbed`, with this `request`."""
 
-    wire_revision: ClassVar[int] = 8
-
     request: int
     witness: Witness
 
@@ -20,8 +17,6 @@ class ProbeWitness(Header):
 @dataclass(frozen=True, slots=True)
 class WitnessProbed(Header):
     """`problem` says why the node cannot use the witness; empty if it can."""
-
-    wire_revision: ClassVar[int] = 8
 
     request: int
     problem: str

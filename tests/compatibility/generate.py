@@ -9,7 +9,6 @@ import tarfile
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from tests.compatibility import wire
 from tests.compatibility.live.batch import batch
 from tests.compatibility.live.edited_lab import write_edited_lab
 from tests.compatibility.live.modules import WITH_HELP, help_lines
@@ -239,11 +238,6 @@ def pin_static():
     for name, lines in SURFACES.items():
         if name not in NOT_PUBLIC:
             write(name, lines())
-    messages = wire.sample_lines()
-    write("wire-messages", messages)
-    write(
-        "wire-fields", (" ".join([at, *names]) for at, names in wire.field_names(messages).items())
-    )
     write("modules", (line for command in WITH_HELP for line in help_lines(command, WORK)))
 
 

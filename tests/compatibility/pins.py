@@ -5,8 +5,6 @@ import tarfile
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
-from protocol.revisions import BASE_REVISION
-
 HERE = Path(__file__).parent
 ROOT = HERE.parent.parent
 RELEASES = {
@@ -38,11 +36,6 @@ SINCE_0_8 = tuple(RELEASES)[8:]
 """The releases whose container image also has files, and a checkpoint of a changed program."""
 SINCE_0_9 = tuple(RELEASES)[9:]
 """The releases that also store a lab with a renamed VM and faults inside a Linux guest."""
-
-REVISIONS = {release: revision for revision, release in enumerate(SINCE_0_2)}
-"""The `PROTOCOL_REVISION` of each release."""
-PEERS = tuple(release for release, revision in REVISIONS.items() if revision >= BASE_REVISION)
-"""The releases that can share a cluster with this version, in any role."""
 
 CORRECTED = {
     "event-ids": {

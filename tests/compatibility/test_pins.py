@@ -7,7 +7,6 @@ import typer
 
 from tests.compatibility.pins import assert_kept, key_paths, leaves
 from tests.compatibility.surfaces import command_lines, schema_lines
-from tests.compatibility.wire import moved_fields
 
 VM = {"name": "a", "disks": [{"path": "p"}]}
 
@@ -51,10 +50,3 @@ def test_enum_may_grow_but_not_shrink():
     assert_kept(small, large)
     with pytest.raises(AssertionError, match='Mode = "b"'):
         assert_kept(large, small)
-
-
-def test_wire_field_may_be_renamed_but_not_moved():
-    before = {"Hello": ["node", "life"]}
-
-    assert moved_fields(before, {"Hello": ["node", "incarnation"]}) == []
-    assert moved_fields(before, {"Hello": ["life", "node"]}) == ["Hello node", "Hello life"]

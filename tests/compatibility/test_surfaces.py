@@ -4,7 +4,6 @@ import pytest
 
 from lab.verify.scenarios.script import parse
 from lab.verify.scenarios.script_checks import find_error
-from tests.compatibility import wire
 from tests.compatibility.pins import RELEASES, added_by, assert_kept, pinned
 from tests.compatibility.surfaces import SURFACES
 from tests.support.pwsh import needs_pwsh
@@ -21,19 +20,6 @@ MARKS = dict.fromkeys(("cmdlets", "powershell"), (needs_pwsh, pytest.mark.live))
 )
 def test_nothing_was_removed_or_renamed(name):
     assert_kept(pinned(name), SURFACES[name]())
-
-
-def test_every_released_message_decodes_and_encodes_unchanged():
-    lines = pinned("wire-messages")
-
-    assert [wire.to_line(wire.from_line(line)) for line in lines] == lines
-
-
-@pytest.mark.parametrize("release", RELEASES)
-def test_message_fields_keep_their_positions(release):
-    before = {place: names for place, *names in map(str.split, added_by("wire-fields", release))}
-
-    assert wire.moved_fields(before, wire.field_names(pinned("wire-messages"))) == []
 
 
 @pytest.mark.parametrize("text", SCENARIOS, ids=lambda text: text.partition("\n")[0][2:])

@@ -11,6 +11,7 @@ from protocol.messages import (
     ChangeInstallation,
     CommitRequest,
     Decided,
+    DiskJobEnded,
     Ended,
     Evicted,
     FailVm,
@@ -30,6 +31,7 @@ from protocol.messages import (
     RetireWitness,
     RoundRecord,
     RouteReport,
+    RunDiskJob,
     SaveVm,
     StartVm,
     StopVm,
@@ -49,6 +51,7 @@ from protocol.messages import (
     WitnessStatus,
     WriteWitnessCopy,
 )
+from protocol.messages.disk_jobs import VhdAction
 from protocol.messages.validations import Measure, Measured, PathProbe, PeerProbeResults, ProbePeers
 from protocol.names import (
     ClusterId,
@@ -66,7 +69,6 @@ from protocol.names import (
     VoteConfig,
     WitnessState,
 )
-from protocol.revisions import PROTOCOL_REVISION
 from tests.coordinator.builders import MIB, NETWORKS, endpoint
 
 
@@ -159,6 +161,9 @@ class FakeAgent:
     received: list[ToAgent] = field(default_factory=list)
     left: bool = False
     has_local_storage: bool = False
+    creates_disks: bool = True
+    """Whether it ends at once the jobs that only create disks. The test ends all others."""
+
     storage: Callable[["FakeAgent", ToAgent], None] | None = None
     """What it does with orders about disks, in tests that are about them."""
 
@@ -253,8 +258,6 @@ class FakeAgent:
             self.status(),
             self.prevents,
             installation=self.installation,
-            reconfigures_vms=True,
-            revision=PROTOCOL_REVISION,
             has_local_storage=self.has_local_storage,
         )
 
@@ -287,6 +290,9 @@ class FakeAgent:
                 for order in list(self.sources.values()):
                     if int(order.attempt) in self.commit_requested:
                         self.request_commit(order)
+            case RunDiskJob(job=job, steps=steps):
+                if self.creates_disks and all(step.action is VhdAction.CREATE for step in steps):
+                    self.send(DiskJobEnded(*head, job))
             case Ping(seq=seq):
                 number = ViewNumber(0) if self.view is None else self.view.number
                 routes = tuple(

@@ -117,16 +117,6 @@ def test_refusal_names_its_cause_and_changes_nothing(lab, requests, cause):
     assert row(world) == before
 
 
-def test_released_agent_gets_neither_a_hot_plug_nor_a_resized_guest():
-    world = running()
-    accept(world, MORE_MEMORY)
-    for agent in world.core.snapshot().state.agents:
-        agent.hello = replace(agent.hello, revision=0)
-
-    assert refuse(world, RENAME).code == "vm-on"
-    assert refuse(world, MigrateVm(SQL, B, "", Verify.OFF)).code == "old-agent"
-
-
 def test_guest_keeps_to_its_pages_until_it_boots_again():
     world = running(workload=Workload("wave"))
     pages = row(world).spec.pages
@@ -216,8 +206,6 @@ def test_disk_has_its_new_size_only_when_the_owner_has_resized_it(reason, size):
 
 def test_failover_waits_for_another_node_to_finish_a_resize():
     world = running()
-    for agent in world.core.snapshot().state.agents:
-        agent.hello = replace(agent.hello, runs_disk_jobs=True)
     unconfirmed(world, GROW)
     world.die(A)
     world.after(2 * DETECTED_S)

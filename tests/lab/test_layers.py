@@ -41,4 +41,4 @@ def test_only_entry_points_import_the_self_tests():
         if name.startswith("lab.verify.selftest") and not module.startswith("lab.verify.selftest")
     }
 
-    assert importers == {"lab.commands.verify.simulations", "lab.exploration"}
+    assert importers == {"lab.commands.verify.simulations"}

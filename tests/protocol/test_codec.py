@@ -32,7 +32,6 @@ from protocol.errors import (
 )
 from protocol.messages import Ping
 from protocol.names import ClusterId, Term
-from protocol.revisions import PROTOCOL_REVISION
 from protocol.schema import NUMBER_MAX
 from tests.protocol.strategies import values
 
@@ -388,14 +387,14 @@ def test_valid_tag_with_random_fields_decodes_or_raises_protocol_error(
 @given(st.data())
 def test_a_flipped_byte_gives_a_message_or_a_protocol_error(data: st.DataObject) -> None:
     kind = data.draw(st.sampled_from(MESSAGES.kinds))
-    good = bytearray(encode(data.draw(values(kind)), revision=PROTOCOL_REVISION))
+    good = bytearray(encode(data.draw(values(kind))))
     good[data.draw(st.integers(0, len(good) - 1))] = data.draw(st.integers(0, 255))
 
     try:
         message = decode(bytes(good))
     except ProtocolError:
         return
-    assert codec.decode(encode(message, revision=PROTOCOL_REVISION)) == message
+    assert codec.decode(encode(message)) == message
 
 
 @pytest.mark.parametrize("number", [-1, NUMBER_MAX + 1])

@@ -11,7 +11,6 @@ from hypothesis import strategies as st
 from protocol.codec import MESSAGES, decode, encode, encode_frame
 from protocol.framing import FrameReader
 from protocol.messages import Message
-from protocol.revisions import PROTOCOL_REVISION
 from tests.protocol.strategies import values
 
 each_kind = pytest.mark.parametrize("kind", MESSAGES.kinds, ids=lambda kind: str(kind.__name__))
@@ -23,7 +22,7 @@ each_kind = pytest.mark.parametrize("kind", MESSAGES.kinds, ids=lambda kind: str
 def test_message_round_trips(kind: type, data: st.DataObject) -> None:
     message = data.draw(values(kind))
 
-    back = decode(encode(message, revision=PROTOCOL_REVISION))
+    back = decode(encode(message))
 
     assert back == message
     assert type(back) is kind
@@ -38,7 +37,7 @@ def test_message_round_trips(kind: type, data: st.DataObject) -> None:
 def test_messages_survive_any_slicing_of_the_stream(
     messages: list[Message], cuts: list[float]
 ) -> None:
-    stream = b"".join(encode_frame(message, revision=PROTOCOL_REVISION) for message in messages)
+    stream = b"".join(encode_frame(message) for message in messages)
     edges = [0, *sorted(int(cut * len(stream)) for cut in cuts), len(stream)]
 
     reader, got = FrameReader(), list[Message]()

@@ -19,12 +19,19 @@ from protocol.io.outbox import Outbox
 from protocol.messages import FromAgent, Hello, RouteReport, RoutesReported, ToAgent
 from protocol.messages.rejections import REJECTED_PEERS_MAX, PeersRejected, RejectedPeer
 from protocol.names import Incarnation
+from protocol.version import describe_other_release
 
 SEND_QUEUE_MAX = 1000
 DEADLINE_CHECK_INTERVAL_S = 2.5
 REJECTIONS_INTERVAL_S = 2.0
 ROUTES_DELAY_S, ROUTES_INTERVAL_S = 0.05, 1.0
 COORDINATOR = "coordinator"
+REFUSAL_WINDOW_S = 1.0
+CLOSED = "the coordinator closed the link"
+CLOSED_UNANSWERED = (
+    f"{CLOSED} without an answer. It is not running, or {describe_other_release(None, 'this node')}"
+)
+"""Later coordinators say so when they refuse another release."""
 
 
 class ControlLink:
@@ -78,9 +85,10 @@ class ControlLink:
                 self._feed(LinkDown(reason))
             await asyncio.sleep(delay_s)
 
-    def can_send(self, kind: type[FromAgent]) -> bool:
-        """Return whether a coordinator is connected that understands messages of this kind."""
-        return self._outbox is not None and self._outbox.can_send(kind)
+    @property
+    def is_welcomed(self) -> bool:
+        """Whether a coordinator is connected that has welcomed this agent."""
+        return self._outbox is not None and self._discovery.was_welcomed
 
     def send(self, message: FromAgent) -> None:
         """Send `message`, or drop it if the link is down.
@@ -131,17 +139,20 @@ class ControlLink:
             await link.close()
 
     async def _receive_loop(self, link: Link) -> str:
+        loop = asyncio.get_running_loop()
+        refused_until = loop.time() + REFUSAL_WINDOW_S
         try:
             async for message in link:
+                refused_until = 0.0
                 if not isinstance(message, get_args(ToAgent)):
                     self._auth.check_reply(message, link.peer, link.remote[0])
                     return f"unexpected {type(message).__name__} from the coordinator"
-                self._discovery.on_received(message, asyncio.get_running_loop().time())
+                self._discovery.on_received(message, loop.time())
                 self._feed(MessageReceived(message))
         except (PeerUnreachable, ProtocolError) as error:
             self._is_refused = isinstance(error, NotAuthenticated)
             return str(error)
-        return "the coordinator closed the link"
+        return CLOSED_UNANSWERED if loop.time() < refused_until else CLOSED
 
     async def _wait_for_timeout(self) -> str:
         """Return once the coordinator times out. Each received message extends the deadline."""
@@ -156,7 +167,7 @@ class ControlLink:
             await outbox.run()
         except PeerUnreachable as error:
             return str(error)
-        except ProtocolError as error:  # too big, or too new for this coordinator
+        except ProtocolError as error:  # too big
             self._log.error("message-not-sendable", reason=str(error))
             return str(error)
         return "the send queue was closed"

@@ -212,7 +212,7 @@ class VmMemory:
         """Return a hash of all pages or of a sample. It is meaningful only while the VM is paused.
 
         Of `missing` pages only the positions are hashed, because reading one would fill it with
-        zeros. The `dense` digest is that of released agents, and takes time for unused pages too.
+        zeros. The `dense` digest is that of saved state 1, and takes time for unused pages too.
         """
         digest = dense_digest if dense else sparse_digest
         return digest(self.array, self.in_use(), no_runs() if missing is None else missing, sampled)

@@ -14,7 +14,6 @@ from agent.actions import Reserve
 from agent.memory.io.running_digest import RunningDigest
 from agent.memory.page_runs import PageMap
 from agent.migration.dialing import can_resume
-from agent.migration.io import handshake, kept_pages
 from agent.migration.io.control_stream import ControlStream
 from agent.migration.postcopy.io.target import PostcopyTarget
 from agent.migration.stream.io.receiver import PageReceiver
@@ -85,7 +84,7 @@ class IncomingMigration:
 
     `teardown`: the task that stops a broken generation. While it is set, the source may reconnect.
     `load_job`: the task that has the worker load the device state, and then sets `is_loaded`.
-    `written`: the pages that may be non-zero. `is_sparse`: the source sent its pages in use.
+    `written`: the pages that may be non-zero.
     `digest`: that of the pages that have arrived, if the memory is checked.
     """
 
@@ -96,7 +95,6 @@ class IncomingMigration:
     teardown: asyncio.Task[None] | None = None
     resume_point: ResumePoint | None = None
     written: PageMap | None = None
-    is_sparse: bool = False
     digest: RunningDigest | None = None
     postcopy: PostcopyTarget | None = None
     load_job: asyncio.Task[None] | None = None
@@ -125,21 +123,18 @@ def build_hello_reply(
     hello: StreamHello | PostcopyHello, incoming: IncomingMigration
 ) -> StreamAccepted:
     if isinstance(hello, PostcopyHello):
-        return StreamAccepted(hello.attempt, 0, ())
-    more = (kept_pages.KEPT_PAGES,) if offers_cached_pages(hello, incoming.vm) else ()
-    common = (*handshake.common_capabilities(hello.capabilities), *more)
+        return StreamAccepted(hello.attempt, 0)
+    cached = offers_cached_pages(hello, incoming.vm)
     if hello.generation == 0 or incoming.resume_point is None:
-        return StreamAccepted(hello.attempt, hello.stream, common)
+        return StreamAccepted(hello.attempt, hello.stream, cached)
     rounds, batches = incoming.resume_point.streams.get(hello.stream, (0, 0))
     return StreamAccepted(
-        hello.attempt, hello.stream, common, incoming.resume_point.generation, rounds, batches
+        hello.attempt, hello.stream, cached, incoming.resume_point.generation, rounds, batches
     )
 
 
 def offers_cached_pages(hello: StreamHello, vm: VmInstance) -> bool:
-    return (
-        hello.stream == 1 and vm.image is not None and kept_pages.KEPT_PAGES in hello.capabilities
-    )
+    return hello.stream == 1 and vm.image is not None and hello.wants_cached_pages
 
 
 def check_certificate(sock: socket.socket, incoming: IncomingMigration) -> str | None:

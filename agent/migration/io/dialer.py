@@ -14,7 +14,6 @@ from dataclasses import dataclass, replace
 from agent.actions import Connect
 from agent.migration.dialing import CONNECT_TIMEOUT_S, RETRY_INTERVAL_S, reconnect_order
 from agent.migration.io import handshake
-from agent.migration.io.kept_pages import KEPT_PAGES
 from agent.migration.reconnect_events import Reconnect
 from protocol.auth.io.authenticator import NO_SECRET, Authenticator
 from protocol.errors import ClusterError, PeerUnreachable
@@ -59,9 +58,6 @@ class Streams:
     generation: int = 0
     positions: tuple[StreamPosition, ...] = ()
     """For each page stream, what the target received in the previous generation."""
-
-    takes_used_pages: bool = False
-    """The target expects the record of pages in use on stream 1."""
 
     round_trip_s: float = 0.0
 
@@ -129,7 +125,6 @@ async def open_streams(
                     dialer.has_cached_pages,
                     network_generation.number,
                     positions,
-                    dialer.takes_used_pages,
                     round_trip_s=dialer.round_trip_s(),
                 )
         except handshake.ConnectionRejected as error:
@@ -165,7 +160,7 @@ class _StreamDialer:
         self._positions: dict[int, StreamPosition] = {}
         self._round_trips_s: dict[NetworkName, list[float]] = {}
         self._has_control = asyncio.Event()
-        self.has_cached_pages = self.takes_used_pages = False
+        self.has_cached_pages = False
 
     def sockets(self) -> tuple[socket.socket, ...]:
         return tuple(self._socks[stream] for stream in sorted(self._socks))
@@ -251,8 +246,7 @@ class _StreamDialer:
             handshake.enable_keepalive(sock)
         self._positions[stream] = StreamPosition(answer.generation, answer.rounds, answer.batches)
         if stream == 1:
-            self.has_cached_pages = order.options.kept and KEPT_PAGES in answer.capabilities
-            self.takes_used_pages = handshake.exchanges_used_pages(hello, answer.capabilities)
+            self.has_cached_pages = order.options.kept and answer.has_cached_pages
         return sock
 
 
@@ -274,6 +268,6 @@ def _build_hello(order: Connect, stream: int, generation: Generation) -> StreamH
         stream,
         order.options.streams,
         generation.number,
-        (*handshake.CAPABILITIES, *((KEPT_PAGES,) if wants_cached else ())),
+        wants_cached,
         generation.round,
     )

@@ -31,10 +31,6 @@ from protocol.messages import Abandoned, AuthRefused, Message, StreamAccepted, S
 from protocol.messages.migration import UNKNOWN_ATTEMPT
 
 HELLO_BYTES_MAX = min(16 * 1024, FRAME_BYTES_MAX)
-USED_PAGES = "used-pages"
-"""The capability of `used_pages.py`."""
-
-CAPABILITIES = ("zero-pages", USED_PAGES)
 
 Expected = TypeVar("Expected")
 HandshakeResult = tuple[socket.socket, StreamAccepted]
@@ -158,11 +154,6 @@ def enable_keepalive(sock: socket.socket) -> None:
         sock.setsockopt(socket.IPPROTO_TCP, option, value)
 
 
-def exchanges_used_pages(hello: StreamHello, capabilities: tuple[str, ...]) -> bool:
-    """Return whether the record of pages in use follows, given the other side's capabilities."""
-    is_first = (hello.stream, hello.generation) == (1, 0)
-    return is_first and USED_PAGES in hello.capabilities and USED_PAGES in capabilities
-
-
-def common_capabilities(capabilities: tuple[str, ...]) -> tuple[str, ...]:
-    return tuple(name for name in CAPABILITIES if name in capabilities)
+def exchanges_used_pages(hello: StreamHello) -> bool:
+    """Return whether the record of pages in use follows the handshake."""
+    return (hello.stream, hello.generation) == (1, 0)

@@ -9,9 +9,6 @@ from agent.migration.stream.io.tls_asyncio import receive_into, send_all
 from protocol.errors import PeerUnreachable
 from protocol.io import timeouts
 
-KEPT_PAGES = "kept-pages"
-"""Capability name. The source requests it, and a target with an image confirms it on stream 1."""
-
 TABLE_TIMEOUT_S = 30.0
 """How long the transfer of the hashes may make no progress."""
 

@@ -122,7 +122,7 @@ class OutgoingMigration:
     """The local addresses of the page streams."""
 
     announced: Runs | None = None
-    """The pages in use that the target was told. None if it is a released agent, and needs all."""
+    """The pages in use that the target was told. None until then."""
 
     generation: int = 0
     round_s: float = 0.0
@@ -287,18 +287,18 @@ class Source:
 
     async def _exchange_pages(self, outgoing: OutgoingMigration, streams: Streams) -> Hashes | None:
         """Announce the pages in use, and return the hashes of the target's cached image, if any."""
+        if streams.generation:  # the target has them from the first one
+            return None
         vm = self._vms.get(outgoing.vm)
         if vm is None or vm.is_ending or vm.memory is None:
             return None
-        listed = all_pages(vm.spec.pages)
-        if streams.takes_used_pages:
-            job = outgoing.thread.run(vm.memory.in_use)
-            vm.use(job)
-            outgoing.pages_to_read(vm.worker, vm.memory)
-            if isinstance(outgoing.tracker, CompareTracker):  # while the target allocates too
-                vm.use(outgoing.thread.run(outgoing.tracker.try_to_allocate))
-            listed = outgoing.announced = await asyncio.shield(job)
-            await used_pages.announce(streams.socks[1], listed)
+        job = outgoing.thread.run(vm.memory.in_use)
+        vm.use(job)
+        outgoing.pages_to_read(vm.worker, vm.memory)
+        if isinstance(outgoing.tracker, CompareTracker):  # while the target allocates too
+            vm.use(outgoing.thread.run(outgoing.tracker.try_to_allocate))
+        listed = outgoing.announced = await asyncio.shield(job)
+        await used_pages.announce(streams.socks[1], listed)
         if not streams.has_cached_pages:
             return None
         return await kept_pages.receive_hashes(streams.socks[1], vm.spec.pages, listed)
@@ -524,7 +524,7 @@ class Source:
             if vm is None or vm.is_ending:
                 self._feed(SourceFailed(order.attempt, VM_GONE))
                 return
-            digest = await vm.digest(order.verify, dense=outgoing.announced is None)
+            digest = await vm.digest(order.verify)
         self._feed(LastPagesSent(order.attempt, record, digest, boottime() - began_s))
 
     # ---- Post-copy (S8, S9, S14)
@@ -611,7 +611,7 @@ class Source:
         """
         outgoing = self._attempts[order.attempt]
         if outgoing.postcopy is not None:
-            digesting = outgoing.postcopy.digest(order.verify, dense=outgoing.announced is None)
+            digesting = outgoing.postcopy.digest(order.verify)
             outgoing.job = self._start_job(order.attempt, digesting)
 
     def serve(self, attempt: AttemptId) -> None:

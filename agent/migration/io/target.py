@@ -252,7 +252,7 @@ class Target:
             assert memory is not None, "a source is accepted only after memory is reserved"
             assert incoming.written is not None
             in_use = all_pages(memory.pages)
-            if handshake.exchanges_used_pages(greeting, handshake.CAPABILITIES):
+            if handshake.exchanges_used_pages(greeting):
                 in_use = await self._accept_used_pages(sock, greeting, incoming)
             await _wait_for_worker(incoming)
             if offers_cached_pages(greeting, incoming.vm):
@@ -297,8 +297,7 @@ class Target:
         except (ClusterError, OSError) as error:
             await handshake.send_message(sock, Abandoned(greeting.attempt, str(error)))
             raise
-        incoming.is_sparse = True
-        await handshake.send_message(sock, StreamAccepted(greeting.attempt, greeting.stream, ()))
+        await handshake.send_message(sock, StreamAccepted(greeting.attempt, greeting.stream))
         return in_use
 
     async def _send_cached_hashes(
@@ -430,7 +429,7 @@ class Target:
             return  # VmFailed is reported instead
         began_s = boottime()
         missing = None if postcopy is None else postcopy.missing()
-        digest = await vm.digest(order.verify, missing, dense=not incoming.is_sparse)
+        digest = await vm.digest(order.verify, missing)
         self._feed(MemoryDigested(order.attempt, digest, boottime() - began_s))
 
     def open_storage(self, order: OpenStorage) -> None:

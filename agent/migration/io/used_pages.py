@@ -2,8 +2,7 @@
 
 The source sends the number of runs and the runs. The target frees all its other pages, which
 thereby become zero, and allocates the listed ones. It answers with `StreamAccepted`, or with
-`Abandoned` if they do not fit. The first round then sends only pages in use, and both sides use the
-sparse digest. Released agents lack the capability, so they send and get every page.
+`Abandoned` if they do not fit. The first round then sends only pages in use.
 """
 
 import socket

@@ -4,8 +4,8 @@ A faulted page queues behind every page in flight, whether in a socket, a proxy 
 source keeps only a little more in flight than the bandwidth-delay product, much as BBR does, and
 shortens that queue for as long as the link stays full.
 
-A receipt is a `PageRequest` without pages, which sources up to 0.4.0 ignore. On each connection the
-target sends one for the late pages, and then one for each batch. Targets up to 0.4.0 send none.
+A receipt is a `PageRequest` without pages. On each connection the
+target sends one for the late pages, and then one for each batch.
 """
 
 import math

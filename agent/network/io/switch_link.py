@@ -24,7 +24,6 @@ from protocol.io.clock import boottime
 from protocol.io.unix_path import short_path
 from protocol.names import Epoch
 from protocol.vm_switch import (
-    CONTROL_SOCKET,
     PAYLOAD_BYTES_MAX,
     PLAIN_PLUG,
     Attach,
@@ -62,14 +61,6 @@ class VmSwitchConfig:
         """Raises KeyError or TypeError for invalid data."""
         tunnels = tuple(TunnelConfig(**tunnel) for tunnel in data["tunnels"])
         return cls(data["node"], data["socket"], tuple(data["command"]), tunnels)
-
-    def accepts_identity(self) -> bool:
-        """Return whether the switch knows `Attach.identity`. An older one would close the link."""
-        try:
-            connect_console(Path(self.socket).with_name(CONTROL_SOCKET)).close()
-        except OSError:
-            return False
-        return True
 
 
 class Lease(Protocol):
@@ -160,12 +151,11 @@ class SwitchLink:
         connect: Callable[[], socket.socket] | None,
         on_output: Callable[[bytes], None] = lambda _: None,
         *,
-        accepts_identity: Callable[[], bool] = lambda: False,
+        sends_identity: bool = False,
     ) -> None:
         self._guest, self._lease = guest, lease
         self._connect, self._on_output = connect, on_output
-        self._accepts_identity = accepts_identity
-        self._sends_identity = False
+        self._sends_identity = sends_identity
         self._ours, self.qemu_end = socket.socketpair(socket.AF_UNIX, kind)
         self._ours.setblocking(False)
         for end in (self._ours, self.qemu_end):
@@ -356,7 +346,6 @@ class SwitchLink:
             self._retry_at = time.monotonic() + _RETRY_S
             with contextlib.suppress(OSError):
                 self._switch = self._connect()
-                self._sends_identity = self._accepts_identity()
 
     def _disconnect(self) -> None:
         if self._switch is not None:

@@ -203,10 +203,10 @@ class VmStorage:
 
     # ---- saved state
 
-    async def save(self, paused: PausedVm, *, dense: bool = False) -> None:
+    async def save(self, paused: PausedVm) -> None:
         """Write the VM's memory to its folder. Raises ClusterError or OSError."""
         await self.run_for(
-            paused.spec, write_memory(self.folder_for(paused.vm, paused.spec), paused, dense=dense)
+            paused.spec, write_memory(self.folder_for(paused.vm, paused.spec), paused)
         )
 
     async def restore(self, paused: PausedVm) -> None:

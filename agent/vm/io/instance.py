@@ -90,16 +90,12 @@ class VmInstance:
         if not spawned.cancelled() and spawned.exception() is None:
             self.worker = spawned.result()
 
-    async def digest(
-        self, verify: Verify, missing: Runs | None = None, *, dense: bool = False
-    ) -> bytes:
+    async def digest(self, verify: Verify, missing: Runs | None = None) -> bytes:
         """Hash all pages except `missing` in a thread, keeping the memory mapped meanwhile."""
         assert self.memory is not None, "the VM has no memory"
         assert missing is not None or not self.has_missing_pages, "cannot hash missing pages"
         sampled = verify is Verify.SAMPLED
-        job = asyncio.create_task(
-            asyncio.to_thread(self.memory.digest, sampled, missing, dense=dense)
-        )
+        job = asyncio.create_task(asyncio.to_thread(self.memory.digest, sampled, missing))
         self.use(job)
         return await asyncio.shield(job)
 

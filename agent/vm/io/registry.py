@@ -424,15 +424,15 @@ class VmManager:
 
     # ---- saving
 
-    def save(self, name: VmName, epoch: Epoch, dense: bool = False) -> None:
+    def save(self, name: VmName, epoch: Epoch) -> None:
         """Save a paused guest's memory. Completes with `StateWritten` or `StateNotWritten`."""
         vm = self._vms.get(name)
         if vm is not None and vm.memory is not None and not vm.is_ending:
             paused = PausedVm(name, epoch, vm.spec, vm.memory, vm.is_wanted)
-            self._spawn(self._save(name, vm, paused, dense))
+            self._spawn(self._save(name, vm, paused))
 
-    async def _save(self, name: VmName, vm: VmInstance, paused: PausedVm, dense: bool) -> None:
-        writing = self._storage.save(paused, dense=dense)
+    async def _save(self, name: VmName, vm: VmInstance, paused: PausedVm) -> None:
+        writing = self._storage.save(paused)
         try:
             await self._run_pinned(vm, writing)
         except (ClusterError, OSError) as error:

@@ -1,7 +1,7 @@
 """Writes the memory of a paused VM to a state folder, and reads it back.
 
 The memory file has a table of the runs of non-zero pages, padded to whole pages, and then those
-pages. Memory that is all in use needs no table, and released agents can read it.
+pages. Memory that is all in use needs no table.
 """
 
 import asyncio
@@ -52,19 +52,16 @@ class PausedVm:
             raise Refused(f"{self.vm} is being stopped.")
 
 
-async def write_memory(
-    folder: VhdFolder, paused: PausedVm, path: str = "", *, dense: bool = False
-) -> None:
+async def write_memory(folder: VhdFolder, paused: PausedVm, path: str = "") -> None:
     """Replace the state folder `path`, by default the VM's saved state. The metadata comes last.
 
-    `dense` writes the format of released agents, which takes space for unused pages too. Raises
-    ClusterError or OSError on failure or cancellation.
+    Raises ClusterError or OSError on failure or cancellation.
     """
     epoch, spec, memory = paused.epoch, paused.spec, paused.memory
     vm = spec.folder_of(paused.vm)
     path = path or state_folder(vm)
     in_use = await asyncio.to_thread(memory.in_use)
-    dense = dense or in_use.pages == memory.pages
+    dense = in_use.pages == memory.pages
     runs = await asyncio.to_thread(without_zeros, memory.array, in_use)
     table = b"" if dense else encode_runs(runs).ljust(_table_bytes(len(runs)), b"\0")
     size_bytes = memory.memory_bytes if dense else len(table) + runs.pages * PAGE_BYTES

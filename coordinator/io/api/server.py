@@ -34,6 +34,7 @@ from protocol.checkpoints.tree import NAME_CHARS_MAX as CHECKPOINT_CHARS_MAX
 from protocol.error_codes import ErrorCode
 from protocol.errors import StoreError, StoreIndefinite
 from protocol.naming import VM_NAME_CHARS_MAX, is_printable
+from protocol.version import VERSION, describe_other_release
 
 BODY_BYTES_MAX = 64 * 1024
 WHOLE_BODY_BYTES_MAX = 256 * 1024
@@ -47,7 +48,9 @@ LONGER_NAMES = {
 }
 """The path parameters that may be longer than other names, with their limits."""
 
+RELEASE_HEADER = "Hvlab-Release"
 HEADERS = {
+    RELEASE_HEADER: VERSION,
     "Cache-Control": "no-store",
     "X-Content-Type-Options": "nosniff",
     "X-Frame-Options": "DENY",
@@ -285,6 +288,16 @@ def _validate(model: type[BaseModel], given: bytes | dict[str, str]) -> Any:
         raise RequestRejected(ErrorCode.BAD_REQUEST, message) from None
 
 
+def _refuse_other_release(request: web.Request) -> Reply | None:
+    """hvlab's own clients state their release. Other programs need not."""
+    release = request.headers.get(RELEASE_HEADER, VERSION)
+    if release == VERSION:
+        return None
+    stated = release[:NAME_CHARS_MAX].encode("ascii", "replace").decode()
+    message = f"The client is refused, because {describe_other_release(stated, 'the API')}."
+    return error(ErrorCode.OTHER_RELEASE, message)
+
+
 def _error_middleware(allowed_names: Collection[str], authenticator: Authenticator | None) -> Any:
     """Return the middleware that checks each request's sender and turns failures into JSON
     errors.
@@ -296,6 +309,7 @@ def _error_middleware(allowed_names: Collection[str], authenticator: Authenticat
         try:
             _check_sender(request, allowed_names)
             refusal = None if authenticator is None else authenticator.refusal(request)
+            refusal = refusal or _refuse_other_release(request)
             response = await handler(request) if refusal is None else _json_response(refusal)
         except RequestRejected as exc:
             response = _json_response(exc.reply)

@@ -7,16 +7,14 @@ from dataclasses import replace
 
 from coordinator.leadership.candidacy import Candidate
 from coordinator.leadership.io.election import REQUEST_TIMEOUT_S
-from coordinator.store.control_plane import UNSTATED_REVISION, CoordinatorHealth, CoordinatorState
+from coordinator.store.control_plane import CoordinatorHealth, CoordinatorState
 from coordinator.store.interface import Row, pack
-from coordinator.store.io.etcd import COORDINATOR_KEYS, EtcdStore
+from coordinator.store.io.etcd import ALIVE_LEASE_S, ALIVE_SUFFIX, COORDINATOR_KEYS, EtcdStore
 from coordinator.store.io.etcd_gateway import to_base64
 from protocol.errors import StoreError, StoreIndefinite
-from protocol.revisions import PROTOCOL_REVISION
+from protocol.version import VERSION
 
-LEASE_S = 5
 INTERVAL_S = 1.0
-ALIVE_SUFFIX = "/alive"
 
 
 class StandbyTracker:
@@ -51,18 +49,18 @@ class StandbyTracker:
             renewed = await gateway.write("lease/keepalive", {"ID": self._lease}, REQUEST_TIMEOUT_S)
             if int(renewed.get("TTL", 0)) > 0:
                 return
-        granted = await gateway.write("lease/grant", {"TTL": str(LEASE_S)})
+        granted = await gateway.write("lease/grant", {"TTL": str(ALIVE_LEASE_S)})
         claim = await self._store.get(COORDINATOR_KEYS + self._me.name)
         if claim.value is None:
             return
-        stated = {**claim.value, "api": self._me.api, "revision": PROTOCOL_REVISION}
+        stated = {**claim.value, "api": self._me.api, "release": VERSION}
         with_api = {
             "key": self._store.key(claim.key),
             "value": to_base64(pack(stated)),
         }
         alive = {
             "key": self._store.key(claim.key + ALIVE_SUFFIX),
-            "value": to_base64(pack({})),
+            "value": to_base64(pack({"release": VERSION})),
             "lease": granted["ID"],
         }
         puts = [{"request_put": with_api}, {"request_put": alive}]
@@ -81,9 +79,9 @@ def _coordinators(rows: Sequence[Row]) -> tuple[CoordinatorHealth, ...]:
         elif "api" in row.value:
             state = CoordinatorState.DOWN
         else:
-            state = CoordinatorState.UNKNOWN  # releases before 0.6.0 keep no such key
+            state = CoordinatorState.UNKNOWN  # it has only just claimed its name
         name = row.key.removeprefix(COORDINATOR_KEYS)
         api = str(row.value.get("api", ""))
-        revision = row.value.get("revision", UNSTATED_REVISION)
-        coordinators.append(CoordinatorHealth(name, state, api, revision))
+        release = row.value.get("release")
+        coordinators.append(CoordinatorHealth(name, state, api, release))
     return tuple(coordinators)

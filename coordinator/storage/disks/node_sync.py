@@ -6,7 +6,6 @@ from collections.abc import Hashable
 from dataclasses import dataclass, field, replace
 
 from coordinator.connectivity.agents import Agent
-from coordinator.connectivity.capabilities import Capability
 from coordinator.events import LinkId
 from coordinator.networks.networks import (
     csv_order,
@@ -145,11 +144,7 @@ class NodeStorageSync:
             # waits.
             root, mode = "", VolumeMode.DIRECT
             owner = owner if owner is not None and owner.incarnation == agent.incarnation else None
-        is_resilient = (
-            queries.is_csv(row)
-            and state.cache.supports(Feature.STORAGE_RESILIENCY)
-            and agent.supports(Capability.STORAGE_RESILIENCY)
-        )
+        is_resilient = queries.is_csv(row) and state.cache.supports(Feature.STORAGE_RESILIENCY)
         message = VolumeLocation(
             *self._context.header(agent),
             disk=row.id,

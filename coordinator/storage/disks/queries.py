@@ -5,7 +5,6 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from coordinator.connectivity.agents import Agent
-from coordinator.connectivity.capabilities import Capability
 from coordinator.requests import Declined
 from coordinator.store.disk_rows import DiskRow, DiskState
 from coordinator.store.rows import VmRow
@@ -53,7 +52,7 @@ def row_of(state: CoreState, disk: str) -> DiskRow | None:
         return state.cache.disks.get(DiskId(disk))
     row = DiskRow(DiskId(disk), 0, 0, DiskRole.LOCAL, owner=node, volume=VolumeName(disk))
     agent = state.agents.by_node(node)
-    if agent is None or not (agent.welcomed and agent.supports(Capability.LOCAL_STORAGE)):
+    if agent is None or not (agent.welcomed and agent.hello.has_local_storage):
         return row
     if not state.in_committed_view(node, agent.incarnation):
         return row

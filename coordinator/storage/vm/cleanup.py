@@ -7,7 +7,6 @@ been compared with the database, or while a node may still be writing to the fol
 from collections.abc import Iterator
 
 from coordinator.connectivity.agents import Agent
-from coordinator.connectivity.capabilities import Capability
 from coordinator.storage.disks import queries
 from coordinator.storage.disks.node_sync import RESEND_INTERVAL_S, ResendLimiter
 from coordinator.storage.vm import (
@@ -86,9 +85,9 @@ class FileCleanup:
             vm_epoch=files.epoch,
             keep=() if files.path else usage.files_to_keep(state, row, files.vm),
             is_file=bool(files.path),
-            only=files.only if owner.supports(Capability.EXACT_REMOVAL) else (),
+            only=files.only,
         )
-        request = expectations.for_removal(state, owner, row, request)
+        request = expectations.for_removal(state, row, request)
         if self._resend.should_send((owner.link, request), request, state.now):
             self._context.send(owner, request)
 

@@ -9,7 +9,6 @@ exist that no row has, and a change is refused with `dependents-unknown`.
 from collections.abc import Iterable, Iterator
 
 from coordinator import preconditions
-from coordinator.connectivity.capabilities import Capability
 from coordinator.requests import Declined
 from coordinator.storage.disks import queries
 from coordinator.storage.disks.reconciled import awaits_reconciliation
@@ -300,7 +299,7 @@ def unread_place(state: CoreState, volume: str, other_than: DiskRow | None = Non
     for node in state.cache.nodes.values():
         if node.is_unread and node_of(volume) in (None, node.name):
             agent = state.agents.by_node(node.name)
-            if agent is None or agent.supports(Capability.LOCAL_STORAGE):
+            if agent is None or agent.hello.has_local_storage:
                 return f"The drive of node {node.name} {unread}: bring the node Up, or evict it"
     return ""
 

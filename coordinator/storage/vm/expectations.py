@@ -1,13 +1,11 @@
 """Tells a node what the database expects of the files in an order, for its own checks.
 
-The fields are set only in what is sent. They are never stored, and older agents do not get them.
+The fields are set only in what is sent. They are never stored.
 """
 
 from collections.abc import Iterable
 from dataclasses import replace
 
-from coordinator.connectivity.agents import Agent
-from coordinator.connectivity.capabilities import Capability
 from coordinator.storage.vm import dependents, disk_images
 from coordinator.store.disk_rows import DiskRow
 from coordinator.store.indexes import path_key
@@ -17,19 +15,17 @@ from protocol.messages.disk_jobs import VhdStep
 from protocol.names import DiskFile, NodeName, VmDisk, VmSpec
 
 
-def for_vm(state: CoreState, agent: Agent, spec: VmSpec) -> VmSpec:
+def for_vm(state: CoreState, spec: VmSpec) -> VmSpec:
     """Return `spec` as it is sent to an agent that is to open the disks."""
-    if not (spec.disks and agent.supports(Capability.DISK_CHECKS)):
+    if not spec.disks:
         return spec
     disks = tuple(replace(disk, must_exist=disk.file is not DiskFile.NEW) for disk in spec.disks)
     nodes = _nodes_without_children(state, spec.disks)
     return replace(spec, disks=disks, nodes_without_children=nodes)
 
 
-def for_job(state: CoreState, agent: Agent, steps: tuple[VhdStep, ...]) -> tuple[VhdStep, ...]:
+def for_job(state: CoreState, steps: tuple[VhdStep, ...]) -> tuple[VhdStep, ...]:
     """Return the steps of a job as they are sent to the agent that runs it."""
-    if not agent.supports(Capability.DISK_CHECKS):
-        return steps
     nodes = _nodes_without_children(state, [disk for step in steps for disk in step.written])
     return tuple(
         replace(
@@ -39,10 +35,8 @@ def for_job(state: CoreState, agent: Agent, steps: tuple[VhdStep, ...]) -> tuple
     )
 
 
-def for_removal(state: CoreState, agent: Agent, row: DiskRow, order: RemoveFiles) -> RemoveFiles:
+def for_removal(state: CoreState, row: DiskRow, order: RemoveFiles) -> RemoveFiles:
     """Return a removal as it is sent to the owner of `row`, once every place has been read."""
-    if not agent.supports(Capability.REMOVAL_CHECKS):
-        return order
     # The known parents in a folder are in `order.keep`.
     files = [VmDisk(row.volume, order.vm, 0)] if order.is_file else []
     nodes = _nodes_without_children(state, files)

@@ -9,7 +9,6 @@ from dataclasses import dataclass, replace
 from typing import Any, TypeVar
 
 from coordinator.connectivity.agents import Agent
-from coordinator.connectivity.capabilities import Capability
 from coordinator.eventlog import entries
 from coordinator.preconditions import check_vm_idle
 from coordinator.requests import Declined, Request, Response
@@ -71,19 +70,15 @@ def choose_agent(
     rows = [row for row in requirements.rows_for(state, spec) if row is not None]
     owners = [row.owner for row in rows if row.owner is not None]
     others = sorted(state.cache.nodes) if all(map(queries.is_csv, rows)) else []
-    compacts = any(step.action is VhdAction.COMPACT for step in steps)
-    needed = [Capability.DISK_JOBS, *([Capability.COMPACT_DISKS] if compacts else [])]
-    if new_vm or any(disk_images.reads_image(state, step) for step in steps):
-        needed.append(Capability.DISK_IMAGE_JOBS)
     for node in (new_vm.owner,) if new_vm else (*owners, *others):
         agent = state.agents.by_node(node)
         if agent is None or not state.in_committed_view(node, agent.incarnation):
             continue
-        if all(map(agent.supports, needed)) and requirements.has_access(state, node, spec):
+        if requirements.has_access(state, node, spec):
             return agent
     message = (
         f"No connected node can work on the virtual disks of {', '.join(spec.volumes)}: wait "
-        "until one reaches them. Agents of earlier releases cannot."
+        "until one reaches them."
     )
     return Declined(
         ErrorCode.VOLUME_NOT_REACHED, message, waits_for=requirements.handover_for(state, spec)

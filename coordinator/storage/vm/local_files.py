@@ -7,7 +7,6 @@ Locations nest, so one file can have several names: `hv1:/VMs` with `web/a.vhd`,
 from collections.abc import Sequence
 from dataclasses import replace
 
-from coordinator.connectivity.capabilities import Capability
 from coordinator.requests import Declined
 from coordinator.storage.disks import queries
 from coordinator.storage.vm import files, move_cleanup, requirements, usage
@@ -78,12 +77,9 @@ def _check_path(state: CoreState, node: NodeName, parts: list[str]) -> Declined 
 
 def check_agent(state: CoreState, node: NodeName) -> Declined | None:
     agent = state.agents.by_node(node)
-    if agent is None or agent.supports(Capability.LOCAL_STORAGE):
+    if agent is None or agent.hello.has_local_storage:
         return None
-    message = (
-        f"The agent of node {node} is too old to have files on local storage: upgrade it, or use a "
-        "shared volume (`vm move-storage`)."
-    )
+    message = f"There is no local drive on node {node}: use a shared volume (`vm move-storage`)."
     return Declined(ErrorCode.LOCAL_STORAGE, message, is_lab_limit=True)
 
 

@@ -4,7 +4,6 @@ import math
 from dataclasses import replace
 
 from coordinator.connectivity.agents import Agent
-from coordinator.connectivity.capabilities import Capability
 from coordinator.eventlog.reconciliation import MISSING_DISK_REMEDY
 from coordinator.preconditions import (
     check_no_disk_job,
@@ -22,7 +21,7 @@ from coordinator.txn.state import CoreState
 from protocol.checkpoints.files import RESCUE_REMEDY
 from protocol.disks import VolumeAccess
 from protocol.error_codes import ErrorCode
-from protocol.names import DiskFile, NodeName, VhdKind, VmSpec
+from protocol.names import DiskFile, NodeName, VmSpec
 from protocol.vm_files import local_node, node_of, windows_path
 from protocol.windows.personalities import Feature
 
@@ -102,11 +101,6 @@ def check_may_migrate(state: CoreState, vm: VmRow, target: NodeName | None) -> D
     return check_may_leave(state, replace(vm, clustered=True) if may_migrate else vm)
 
 
-def has_growing_disks(spec: VmSpec) -> bool:
-    """Return whether a disk is dynamic or differencing, which no released agent can open."""
-    return any(disk.kind is not VhdKind.FIXED for disk in spec.disks)
-
-
 def choose_copier(state: CoreState, vm: VmRow, *specs: VmSpec) -> Agent | Declined:
     """Choose the node that copies the files of a VM that is off. It must reach `specs` too.
 
@@ -116,8 +110,6 @@ def choose_copier(state: CoreState, vm: VmRow, *specs: VmSpec) -> Agent | Declin
     for node in (vm.owner, *sorted(state.cache.nodes)):
         agent = state.agents.by_node(node)
         if agent is None or not agent.welcomed or only not in (None, node):
-            continue
-        if has_growing_disks(vm.spec) and not agent.supports(Capability.GROWING_DISKS):
             continue
         if all(has_access(state, node, spec) for spec in (vm.spec, *specs)):
             return agent

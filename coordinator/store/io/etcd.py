@@ -35,13 +35,18 @@ from coordinator.store.io.etcd_gateway import (
 )
 from protocol.errors import Refused, StoreError, StoreIndefinite
 from protocol.io import timeouts
-from protocol.revisions import PROTOCOL_REVISION
+from protocol.version import UPGRADE_STEPS, VERSION, describe_other_release
 
 WATCH_IDLE_TIMEOUT_S = 5.0
 """Idle timeout after which a watch switches members, since a frozen or isolated one is silent."""
 
 WATCH_RETRY_S = 0.1
 OWNER_KEY = "owner"
+OWNER_SUFFIX = f", which runs hvlab 0.10.0 or later: {UPGRADE_STEPS}"
+"""Coordinators up to 0.9.0 check no release. They refuse another owner, and quote it."""
+
+ALIVE_SUFFIX = "/alive"
+ALIVE_LEASE_S = 5
 RESTORE_OWNER = {"lab": "an unfinished restore"}
 COORDINATOR_KEYS = "coordinator/"
 INSTANCE_ID = "life"
@@ -151,18 +156,21 @@ class EtcdStore:
     async def claim(self, lab: str, name: str, incarnation: str) -> None:
         """Claim the prefix and the coordinator name before any other write.
 
-        Raises Refused if either belongs to someone else. `incarnation` distinguishes coordinators
-        with the same name, which detects two clusters that are named alike.
+        Raises Refused if either belongs to someone else, or if another release is running.
+        `incarnation` distinguishes coordinators with the same name, which detects two clusters
+        that are named alike.
         """
         owner = await self._get_or_create(OWNER_KEY, {"lab": lab})
         if owner == RESTORE_OWNER:
             raise Refused("the database is only partly restored: repeat hvlab hosts restore")
-        if owner["lab"] != lab:
+        owning_lab = owner["lab"].removesuffix(OWNER_SUFFIX)
+        if owning_lab != lab:
             raise Refused(
-                f"the etcd prefix {self._root[:-1]!r} belongs to {owner['lab']!r}, not to "
+                f"the etcd prefix {self._root[:-1]!r} belongs to {owning_lab!r}, not to "
                 f"{lab!r}: choose another with --cluster-prefix"
             )
-        claim = {INSTANCE_ID: incarnation, "revision": PROTOCOL_REVISION}
+        await self._check_releases(name)
+        claim = {INSTANCE_ID: incarnation, "release": VERSION}
         known = await self._get_or_create(COORDINATOR_KEYS + name, claim)
         if known[INSTANCE_ID] != incarnation:
             raise Refused(
@@ -170,6 +178,28 @@ class EtcdStore:
                 "another --leader-name, or another --cluster-prefix for this cluster. If this "
                 "host has lost its state, run hvlab hosts replace"
             )
+        if owner["lab"] == lab:
+            marked = self._write_op(OWNER_KEY, store.pack({"lab": lab + OWNER_SUFFIX}))
+            await self._gateway.write("kv/txn", {"success": [marked]})
+
+    async def _check_releases(self, own_name: str) -> None:
+        """Raise Refused while a coordinator of another release runs.
+
+        One that has just stopped looks alive until its lease ends, so that is waited for.
+        """
+        for waited_s in range(ALIVE_LEASE_S + 2):
+            await asyncio.sleep(1.0 if waited_s else 0.0)
+            others = {
+                row.key.removeprefix(COORDINATOR_KEYS).removesuffix(ALIVE_SUFFIX): row.value
+                for row in await self.range(COORDINATOR_KEYS)
+                if row.key.endswith(ALIVE_SUFFIX) and row.value is not None
+            }
+            others.pop(own_name, None)
+            refusing = [name for name, alive in others.items() if alive.get("release") != VERSION]
+            if not refusing:
+                return
+        reason = describe_other_release(others[refusing[0]].get("release"), own_name)
+        raise Refused(f"cannot share etcd with coordinator {refusing[0]}, because {reason}")
 
     async def _get_or_create(self, key: str, value: store.Value) -> store.Value:
         """Create `key` with `value` if it is absent, and return the stored value."""

@@ -5,7 +5,6 @@ from datetime import UTC, datetime
 from typing import Any, TypeVar
 
 from coordinator import preconditions
-from coordinator.connectivity.capabilities import Capability
 from coordinator.drives import firmware, slots
 from coordinator.eventlog import checkpoints as entries
 from coordinator.groups import processors
@@ -311,8 +310,7 @@ class ApplyCheckpointPlan(_CheckpointPlan[ApplyCheckpoint]):
         committer = workers.choose_agent(state, vm, job, is_live=False)
         if isinstance(committer, Declined):
             return committer
-        can_prepare = all(agent.supports(Capability.PREPARED_APPLY) for agent in (owner, committer))
-        if can_prepare and (vm.spec.home or committer is owner):
+        if vm.spec.home or committer is owner:
             return workers.with_job(state, vm, job, PREPARATION)
         return workers.turned_off_for(vm, job)
 

@@ -1,6 +1,5 @@
 """Opens the job that tidies a VM's checkpoints when one is due. `coordinator.jobs` runs it."""
 
-from coordinator.connectivity.capabilities import Capability
 from coordinator.store.rows import VmRow
 from coordinator.txn.context import CoreContext
 from coordinator.vms.checkpoints import workers
@@ -27,7 +26,7 @@ class CheckpointReconciler:
         """Tell all nodes. One that is down keeps the file, which nothing refers to."""
         state, ids = self._context.state, vm.checkpoints.tree.discarded
         for agent in state.agents:
-            if agent.welcomed and agent.supports(Capability.CHECKPOINTS):
+            if agent.welcomed:
                 self._context.send(
                     agent, DropCheckpoints(*self._context.header(agent), folder=vm.folder, ids=ids)
                 )

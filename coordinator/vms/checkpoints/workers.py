@@ -4,7 +4,6 @@ from dataclasses import dataclass, replace
 
 from coordinator import preconditions
 from coordinator.connectivity.agents import Agent
-from coordinator.connectivity.capabilities import Capability
 from coordinator.groups import holding
 from coordinator.requests import Declined
 from coordinator.storage.vm import dependents, group_disks, requirements
@@ -72,11 +71,7 @@ def abandon_reason(state: CoreState, vm: VmRow) -> str:
 
 
 def choose_agent(state: CoreState, vm: VmRow, job: Job, is_live: bool) -> Agent | Declined:
-    agent = _running_owner(state, vm) if is_live else _idle_agent(state, vm, job)
-    if isinstance(agent, Declined) or agent.supports(Capability.CHECKPOINTS):
-        return agent
-    message = f"The agent of node {agent.node} is too old for checkpoints: upgrade the node."
-    return Declined(ErrorCode.OLD_AGENT, message)
+    return _running_owner(state, vm) if is_live else _idle_agent(state, vm, job)
 
 
 def _running_owner(state: CoreState, vm: VmRow) -> Agent | Declined:

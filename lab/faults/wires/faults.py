@@ -232,7 +232,7 @@ def _update_cuts(
 
 def _for_fabric(record: LabRecord, cuts: tuple[Cut, ...]) -> tuple[Cut, ...]:
     """Return the cuts that the fabric applies. Those of containers spare no tunnel."""
-    if record.fabric == SUPERVISED or control.is_older_switch(record.state_dir):
+    if record.fabric == SUPERVISED:
         return host_cuts(cuts)
     return spare_tunnels(host_cuts(cuts), [node.name for node in record.nodes])
 

@@ -6,13 +6,7 @@ from pathlib import Path
 from cli.errors import Inconclusive
 from lab.net.netns.cuts import Cut
 from lab.net.relay.client import REPLY_TIMEOUT_S, exchange_line
-from lab.net.vmswitch.config import NAME, control_path, running_switch, socket_path
-
-
-def is_older_switch(folder: Path) -> bool:
-    """Return whether a switch of a release up to 0.7.0 runs, which applies no faults."""
-    lacks_control = socket_path(folder).exists() and not control_path(folder).exists()
-    return lacks_control and running_switch(folder) is not None
+from lab.net.vmswitch.config import NAME, control_path
 
 
 def reload_cuts(folder: Path) -> None:
@@ -26,13 +20,10 @@ def read_hits(folder: Path) -> set[Cut]:
     return set(map(Cut.from_dict, json.loads(line)["hits"])) if line else set()
 
 
-def probe_port(folder: Path, address: str, port: int) -> bool | None:
-    """Return whether the guest at `address` listens on `port` now; None if the switch is older."""
+def probe_port(folder: Path, address: str, port: int) -> bool:
+    """Return whether the guest at `address` listens on `port` now."""
     line = _request(folder, "probe", address=address, port=port)
-    if not line:
-        return None if is_older_switch(folder) else False
-    listens: bool | None = json.loads(line).get("listens")
-    return listens
+    return bool(line and json.loads(line)["listens"])
 
 
 def forget_traffic(folder: Path) -> None:

@@ -46,7 +46,6 @@ from protocol.names import (
     WitnessKind,
 )
 from protocol.processors import DEFAULT_PROCESSOR, PROCESSORS
-from protocol.revisions import PROTOCOL_REVISION
 from protocol.windows.personalities import Personality
 
 MEMORY_BYTES = 4096 * PAGE_BYTES
@@ -360,7 +359,7 @@ class SimCluster:
         """
         if not self.config.use_codec:
             return message
-        received = decode(encode(message, revision=PROTOCOL_REVISION))
+        received = decode(encode(message))
         if received != message:
             raise Violation(
                 "I31", f"a message changed in the codec: sent {message}, received {received}"

@@ -62,8 +62,6 @@ class Selection:
     def _named(self, clean: Run, later: Run | None, usual: Sequence[Case]) -> list[Case]:
         every = plan_nights(clean, later, every_call=True)
         known = {case.name.lower(): case for case in every}
-        for case in every:  # up to 0.3.0, a name had no file
-            known.setdefault(replace(case, file="").name.lower(), case)
         names = [name for name in self.names if name.lower() != CLEAN]
         for name in names:
             if name.lower() not in known:

@@ -12,7 +12,13 @@ from protocol.auth.handshake import NONCE_BYTES, Acceptor, Initiator, Rejected, 
 from protocol.auth.secret import ClusterSecret
 from protocol.auth.session import Session
 from protocol.codec import LENGTH, decode, encode_frame
-from protocol.errors import FrameTooBig, FrameTruncated, PeerUnreachable, ProtocolError
+from protocol.errors import (
+    FrameTooBig,
+    FrameTruncated,
+    OtherRelease,
+    PeerUnreachable,
+    ProtocolError,
+)
 from protocol.io import timeouts
 from protocol.io.clock import boottime
 from protocol.messages import AuthHello, AuthRefused, Hello, Message
@@ -128,6 +134,8 @@ class Authenticator:
             error = self.reject(rejected.problem, peer, channel.address)
         except (OSError, EOFError, FrameTruncated) as exc:  # a port check, or a peer that gave up
             raise NotAuthenticated(f"{channel.address} did not finish the handshake") from exc
+        except OtherRelease as other:  # a Hello in place of the handshake
+            error = self.reject(Problem.PEER_LACKS_SECRET, other.node, channel.address)
         except ProtocolError:
             error = self.reject(Problem.NOT_HVLAB, "", channel.address)
         else:

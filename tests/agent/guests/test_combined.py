@@ -4,6 +4,7 @@ import itertools
 
 import numpy as np
 import pytest
+from tests.compatibility.wire import samples
 
 from agent.guests import PAGE_WORDS, create_guest, working_set_pages
 from agent.guests.pacing import PacedGuest
@@ -11,9 +12,7 @@ from agent.guests.workloads import divide_memory, validate_workload
 from coordinator.groups.health import makes_steps
 from coordinator.store.rows import VmRow
 from coordinator.store.serialization import read_spec, spec_data
-from protocol.errors import PeerTooOld
 from protocol.names import PAGE_BYTES, Fill, VmSpec
-from protocol.revisions import for_peer
 from protocol.workload import (
     MEMORY_WORKLOADS,
     check_combined_memory,
@@ -23,7 +22,6 @@ from protocol.workload import (
     parse_workload,
     part_names,
 )
-from tests.compatibility.wire import samples
 
 MIB = 1 << 20
 PARTS = ("service", "hotspot:rate=8MiB/s,set=2MiB", "ledger:rate=50/s,entry=4KiB")
@@ -60,11 +58,6 @@ def test_name_of_a_trace_may_contain_the_sign():
 def test_stored_form_keeps_all_parts():
     spec = VmSpec(16 * MIB, SERVER, Fill.ZERO, 1)
     assert read_spec(spec_data(spec)).workload == SERVER
-
-
-def test_released_agent_is_not_sent_the_first_part_alone():
-    with pytest.raises(PeerTooOld):
-        for_peer(SERVER, 4)
 
 
 def test_needs_of_every_part_are_checked():

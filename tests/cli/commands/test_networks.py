@@ -132,12 +132,6 @@ def test_show_prints_links_and_classes_and_says_that_counters_are_unknown(api: F
     assert "Bytes and drops are unknown" in shown
 
 
-def test_show_says_that_an_older_coordinator_does_not_know_the_links(api: FakeApi) -> None:
-    api.respond("GET /networks/csv", (200, CSV))
-
-    assert "older than 0.5.0" in call(api.url, "network", "show", "csv").out
-
-
 def test_list_prints_the_rate(api: FakeApi) -> None:
     api.respond("GET /networks", (200, [CSV | {"rate_bytes_per_s": 125_000_000}]))
 

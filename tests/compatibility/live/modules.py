@@ -19,10 +19,7 @@ WITH_HELP = (
     "lab.containers down",
     "lab.containers test",
     "lab.containers up",
-    "lab.exploration",
-    "lab.relay",
     "san",
-    "shell",
 )
 WITHOUT_HELP = (
     "cli.pwsh.io.build",
@@ -35,11 +32,8 @@ WITHOUT_HELP = (
     "lab.containers.stores",
     "lab.containers.supervisor",
     "lab.containers.vm_proxy",
-    "lab.diagrams",
     "lab.incidents.library",
-    "lab.settings_reference",
     "linux_image.io.cache",
-    "protocol.linux_image.io.cache",
     "tests.fuzz.__main__",
     "tests.guide.__main__",
     "tests.hunting",

@@ -49,7 +49,8 @@ def test_address_outside_of_its_subnet_is_explained(target, address, shown):
     network = {"name": "lan", "state": "Up", "role": 3, "metric": 1, "subnet": "10.0.1.0/24"}
     interfaces = [{"node": "node1", "state": "Up", "address": address}]
     state = cluster_state(networks=[network])
-    state.set_details({"/networks": [{**network, "csv": False, "interfaces": interfaces}]})
+    details = {**network, "csv": False, "links": None, "interfaces": interfaces}
+    state.set_details({"/networks": [details]})
 
     (row,) = last_table(state, target)
 

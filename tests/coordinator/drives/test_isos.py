@@ -126,14 +126,3 @@ def test_refresh_is_answered_although_a_node_stays_silent(world):
     world.after(4)
 
     assert world.answers[max(world.answers)] == Accepted({})
-
-
-def test_released_agent_gets_neither_probes_nor_the_vm(world, sizes):
-    sizes[B] = 2048
-    agent = world.core.state.agents.by_node(B)
-    agent.hello = replace(agent.hello, reconfigures_vms=False)
-    world["b"].received.clear()
-    world.after(3)
-
-    assert "too old" in world.ask(migrate(B)).message
-    assert not any(isinstance(message, ProbeIsos) for message in world["b"].received)

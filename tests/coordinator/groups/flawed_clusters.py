@@ -116,7 +116,6 @@ class FlawedCluster:
             memory_bytes=(32 if "small" in flaws else 1024) * MIB,
             processor=AMD if "amd" in flaws else INTEL,
             switches=() if "no switch" in flaws else ("external",),
-            reconfigures_vms=True,
         )
         agent.isos = {ISO: IsoReport(ISO, 2048, "gone" if "no iso" in flaws else "")}
         reports(harness, node, VolumeAccess.DIRECT, is_read_only="no volume" in flaws)

@@ -4,7 +4,6 @@ from dataclasses import replace
 
 import pytest
 
-from coordinator.groups.capabilities import may_use_released_agent
 from coordinator.groups.ownership import assign_owner, choose_node, explain_unplaced
 from coordinator.migration import admission
 from coordinator.store.rows import vm_key
@@ -94,34 +93,20 @@ def test_linux_specification_round_trips():
 
 
 @pytest.mark.parametrize(
-    ("changes", "is_released", "expected"),
+    ("changes", "expected"),
     [
-        ({}, False, 4),
-        ({"booted_processors": 2}, False, 4),
-        ({"saved": SavedState(1)}, False, 1),  # as released versions saved every guest
-        ({"guest": None}, False, 1),
-        ({}, True, 1),
+        ({}, 4),
+        ({"booted_processors": 2}, 4),
+        ({"saved": SavedState(1)}, 1),  # as released versions saved every guest
+        ({"guest": None}, 1),
     ],
 )
-def test_linux_guest_gets_processor_count_only_when_it_boots(changes, is_released, expected):
+def test_linux_guest_gets_processor_count_only_when_it_boots(changes, expected):
     harness = harness_of("")
-    agent = harness.agent(A)
-    agent.hello = replace(agent.hello, reconfigures_vms=not is_released)
     settings = StoredSettings(processor_count=4)
     vm = replace(harness.row(), spec=replace(LINUX, **changes), settings=settings)
 
     assert assign_owner(harness.state, vm, A).spec.booted_processors == expected
-
-
-def test_guest_with_two_processors_is_kept_from_released_agent():
-    harness = harness_of("", "")
-    agent = harness.agent(B)
-    agent.hello = replace(agent.hello, reconfigures_vms=False)
-
-    refusal = place(harness, B, replace(LINUX, booted_processors=2))
-
-    assert refusal.code == "old-agent"
-    assert "2 processors" in refusal.message
 
 
 @pytest.mark.parametrize(("reason", "is_on"), [(POWERED_OFF, False), ("QEMU was killed.", True)])
@@ -134,16 +119,3 @@ def test_guest_power_off_turns_vm_off_but_crash_keeps_it_on(reason, is_on):
     )
 
     assert (harness.row().on, harness.row().live, harness.row().owner) == (is_on, is_on, A)
-
-
-@pytest.mark.parametrize("memory_in_use", [0, 4096])
-def test_released_agent_gets_only_vms_and_saved_states_that_it_can_read(memory_in_use):
-    harness = harness_of("", "", "")
-    for node in harness.names:
-        agent = harness.agent(node)
-        agent.hello = replace(agent.hello, reconfigures_vms=node != B)
-    spec = VmSpec(1 << 20, Workload("idle"), Fill.RANDOM, 1, memory_in_use=memory_in_use)
-
-    assert place(harness, spec=spec) == (C if memory_in_use else B)
-    assert may_use_released_agent(harness.state, spec) == (not memory_in_use)
-    assert not memory_in_use or place(harness, B, spec).code == "old-agent"

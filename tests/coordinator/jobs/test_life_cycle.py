@@ -40,11 +40,6 @@ def report(world, kind, *fields):
     world.after(3)
 
 
-def announce_disk_jobs(world):
-    for agent in world.core.state.agents:
-        agent.hello = replace(agent.hello, runs_disk_jobs=True)
-
-
 # ---- disk jobs
 
 
@@ -93,7 +88,6 @@ def restored_during_a_copy():
         agent.restart()
     lab.world.begin()
     lab.world.connect()
-    announce_disk_jobs(lab.world)
     lab.world.after(60)
     return lab, number
 

@@ -1,12 +1,8 @@
-from dataclasses import replace
-
 from coordinator.membership.stopping import StartNode, StopNode
 from coordinator.requests import Accepted, Declined
 from protocol.messages import StartVm
 from protocol.names import NodeName
-from tests.coordinator.builders import TIMING
 from tests.coordinator.driver import World, formed, with_vm
-from tests.support.coordinator.quorum_arbitration import pair, register
 
 A = NodeName("a")
 
@@ -97,28 +93,3 @@ def test_redundant_or_unknown_node_stop_and_start_are_refused() -> None:
 
     assert codes == ["node-not-stopped", "unknown-node", "unknown-node"]
     assert again.code == "node-stopped"
-
-
-def test_older_agent_acquires_the_witness_after_its_stopped_holder_has_left() -> None:
-    world = pair()
-    world.after(20)
-    for agent in world.core.state.agents:
-        agent.hello = replace(agent.hello, revision=2)
-    assert isinstance(world.ask(StopNode(A)), Accepted)
-    world.after(3)
-    assert members(world) == ["b-1"]
-    assert world["a"].left
-
-    world["a"].restart()
-    world.disconnect("a")
-    world.connect("a")
-    register(world).holder = None  # its time has run out
-    world.after(TIMING.arbitration_max_s + 1)
-
-    assert world["b"].holds
-    b = world["b"]
-    assert b.view is not None
-    b.shown(b.view)  # it acknowledges again, now that the witness has
-    world.drain()
-    assert world.row("view")["held"] is True
-    assert world.node("a")["state"] == "Down"

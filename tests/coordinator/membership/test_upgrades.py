@@ -221,8 +221,6 @@ def test_export_names_the_version_from_2016_on():
     world = mixed(R2012, V2016, V2016, V2016)
     add_vm(world, "before", start=False)
     add_vm(world, "after", start=False)
-    for agent in world.core._context.state.agents:
-        agent.hello = replace(agent.hello, exports_settings=True)
 
     accepted(world, ExportVm("before", "/srv"))
     assert world.sent(TransferFiles)[-1].message.settings == ()

@@ -13,11 +13,9 @@ from coordinator.migration.migrate_request import MigrateVm
 from coordinator.networks.switch_plans import SetSwitch
 from coordinator.resources.control import SetResource
 from coordinator.storage.vm.moves import CancelStorageMove
-from coordinator.vms.adapters import AddAdapter
 from coordinator.vms.create_request import CreateVm
 from coordinator.vms.drives import SetDrive
 from coordinator.vms.host_settings import SetHostSettings
-from coordinator.vms.lifecycle import StartVm
 from protocol import messages
 from protocol.error_codes import ErrorCode
 from protocol.messages.isos import IsoReport, IsosProbed, ProbeIsos
@@ -81,15 +79,6 @@ def switch_disconnected():
     return world
 
 
-def no_adapter():
-    world = with_vm(formed(), start=False)
-    for name in ("first", "second"):
-        accepted(world, AddAdapter(VM, (("name", name),)), 0)
-    accepted(world, StartVm(VM))
-    report(world, "bc", reconfigures_vms=False)
-    return world
-
-
 def no_iso():
     def probe(head, order):
         is_on_a = head[2] == world["a"].incarnation
@@ -136,12 +125,6 @@ def no_linux():
     report(world, "a", linux_problem="")
     report(world, "bc", linux_problem="QEMU is not installed")
     return create(world, VmSpec(128 * MIB, LINUX_WORKLOAD, Fill.ZERO, 1, guest=LinuxGuest()))
-
-
-def old_agent():
-    world = create(formed(), replace(spec(), memory_in_use=32 * MIB))
-    report(world, "bc", reconfigures_vms=False)
-    return world
 
 
 def not_possible_owner():
@@ -238,14 +221,12 @@ LASTING = (
     no_memory,
     no_switch,
     switch_disconnected,
-    no_adapter,
     no_iso,
     other_processor,
     migration_disabled,
     affinity_conflict,
     vm_version,
     no_linux,
-    old_agent,
     not_possible_owner,
     volume_not_reached,
     not_highly_available,

@@ -28,7 +28,6 @@ def after_failure(reason, cause):
     ("reason", "cause", "hresult"),
     [
         ("any wording", NO_MIGRATION_NETWORK, NO_NETWORK),
-        (RELEASED_REASON, "", NO_NETWORK),
         ("the policy cannot connect to its database", "", E_FAIL),
     ],
 )

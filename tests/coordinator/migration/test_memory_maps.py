@@ -5,7 +5,7 @@ from dataclasses import replace
 from coordinator.actions import Transact
 from coordinator.migration.memory_maps import REPLY_TIMEOUT_S, ReadMemoryMap
 from coordinator.migration.migrate_request import MigrateVm
-from protocol.messages import MemoryMap, PageStates, Progress, SampleWrites, WritesForecast
+from protocol.messages import MemoryMap, PageStates, Progress, SampleWrites
 from protocol.messages.memory_maps import is_map_query
 from protocol.names import PAGE_BYTES, AttemptId, Step, Verify
 from tests.coordinator.builders import SQL, B
@@ -74,18 +74,6 @@ def test_during_the_switchover_the_last_map_is_repeated():
     world.after(1)
 
     assert world.ask(READ).body["dirty"] == [50, 0]
-    assert len(queries(world)) == 1
-
-
-def test_source_without_map_support_is_asked_once_and_reported_unsupported():
-    world = copying()
-    world.ask(READ)
-    (query,) = queries(world)
-    head = (query.cluster, query.term, query.incarnation, query.request, query.vm, query.epoch)
-    world["a"].send(WritesForecast(*head, reason="sql01 is being migrated"))
-    world.after(1)
-
-    assert newest(world).code == world.ask(READ).code == "map-unsupported"
     assert len(queries(world)) == 1
 
 

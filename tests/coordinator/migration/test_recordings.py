@@ -1,7 +1,5 @@
 """Requests to record a guest's writes, through the core."""
 
-from dataclasses import replace
-
 from coordinator.migration.recordings import REPLY_TIMEOUT_S, FetchRecording, StartRecording
 from coordinator.requests import Unknown
 from coordinator.vms.lifecycle import StopVm
@@ -38,11 +36,8 @@ def test_one_read_is_pending_at_a_time_until_it_times_out():
     assert world.ask(FETCH) is None
 
 
-def test_released_agent_and_stopped_vm_are_refused():
+def test_stopped_vm_is_refused():
     world = with_vm(formed())
-    agent = world.core.state.agents.by_node(A)
-    agent.hello = replace(agent.hello, reconfigures_vms=False)
-    assert world.ask(START).code == "old-agent"
 
     world.ask(StopVm(SQL))
 

@@ -193,15 +193,6 @@ def test_start_order_of_a_plain_vm_has_only_released_fields(world):
     assert macs(world, "plain") != [NO_MAC]
 
 
-def test_released_agent_gets_no_vm_with_a_list_of_adapters(world):
-    do(world, SetAdapter(VM, "2", given(switch="")))
-    do(world, StartVm(VM))
-    agent = state(world).agents.by_node("b")
-    agent.hello = replace(agent.hello, reconfigures_vms=False)
-
-    assert world.ask(migrate("b")).code == "no-adapter"
-
-
 def test_vms_follow_a_renamed_switch_and_keep_it_from_being_removed(world):
     do(world, StartVm(VM))
 

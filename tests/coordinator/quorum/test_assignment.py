@@ -307,18 +307,6 @@ def test_disk_votes_for_leaving_disk_only_mode() -> None:
     assert world.row("view")["held_view"]["votes"]["mode"] == NODES.value
 
 
-def test_refusal_to_leave_disk_only_mode_with_older_agents_names_intermediate_mode() -> None:
-    world = lab("abc", NODES_DISK, DISK)
-    assert isinstance(world.ask(SetQuorum(DISK_ONLY, DISK)), Accepted)
-    world.after(8)
-    for agent in world.core.state.agents:
-        agent.hello = replace(agent.hello, revision=2)
-
-    refusal = refusal_of(world, SetQuorum(NODES, None))
-
-    assert "NodeAndDiskMajority with the same disk" in refusal.message
-
-
 def test_disk_only_with_a_witness_without_a_vote_names_a_remedy_that_works() -> None:
     world = lab("abc", NODES_DISK, DISK, Personality.R2012)
     refusal = refusal_of(world, SetQuorum(DISK_ONLY, DISK))

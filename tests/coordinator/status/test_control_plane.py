@@ -10,10 +10,8 @@ from coordinator.store.control_plane import (
     EtcdMemberHealth,
     EtcdMemberState,
 )
-from coordinator.vms.vm_checks import check_spec
 from protocol.event_ids import EventId
-from protocol.names import Fill, VmSpec
-from protocol.workload import parse_workload
+from protocol.version import UNSTATED_RELEASE, VERSION
 from tests.coordinator.driver import formed
 
 
@@ -67,15 +65,11 @@ def test_a_lasting_loss_and_its_end_are_logged_once(lost_s, count):
     assert world.events().count(EventId.CONTROL_PLANE_PART_RETURNED) == count
 
 
-@pytest.mark.parametrize(
-    ("revision", "workload", "is_refused"),
-    [(4, "service+hotspot", True), (4, "hotspot", False), (5, "service+hotspot", False)],
-)
-def test_vm_is_refused_if_a_standby_would_drop_its_settings(revision, workload, is_refused):
-    state = formed().core.state
-    standby = CoordinatorHealth("other", CoordinatorState.STANDBY, revision=revision)
-    state.control_plane = ControlPlane((standby,))
+def test_coordinator_of_another_release_is_a_warning():
+    old = CoordinatorHealth("c2", CoordinatorState.STANDBY, release=None)
 
-    refusal = check_spec(state, VmSpec(16 << 20, parse_workload(workload), Fill.ZERO, seed=1))
+    (warning,) = ControlPlane((old,)).warnings("c1")
 
-    assert (refusal is not None) is is_refused, refusal
+    assert "c2" in warning
+    assert UNSTATED_RELEASE in warning
+    assert VERSION in warning

@@ -9,9 +9,7 @@ from coordinator.status.io.metrics import VM_METRICS, collect_metrics, vm_sample
 from coordinator.vms.create_request import CreateVm
 from coordinator.vms.lifecycle import StopVm
 from protocol.event_ids import EventId
-from protocol.messages import Welcome
 from protocol.messages.disk_io import DiskIo, DiskIoReported, VolumeIo
-from protocol.revisions import PROTOCOL_REVISION
 from tests.coordinator.storage.clusters import SQL, on_volume, shared
 
 FAST = DiskIo(writes=30, operations_per_s=3.0, latency_s=1.0, longest_stall_s=1.0)
@@ -59,24 +57,6 @@ def test_node_combines_its_local_storage_and_the_volumes_of_earlier_reports():
     report(world, "a", local=SLOW)
 
     assert world.node("a")["disk_io"]["writes"] == 40
-
-
-def test_every_welcome_states_the_revision_that_allows_the_reports():
-    world, _ = with_vm()
-
-    assert {send.message.revision for send in world.sent(Welcome)} == {PROTOCOL_REVISION}
-
-
-def test_figures_of_a_node_of_0_5_0_are_unknown():
-    world, disk = with_vm()
-    old = world.core.snapshot().state.agents.by_node("a")
-    old.hello = replace(old.hello, revision=3)
-    world.after(2)
-    report(world, "b", volumes=(VolumeIo(disk, DiskIo(), "csv"),))
-
-    assert world.vm(SQL)["disk_io"] is None
-    assert world.node("a")["disk_io"] is None
-    assert world.core.snapshot().volumes[0]["disk_io"] is None
 
 
 def test_figures_of_a_vm_end_with_its_run():

@@ -25,10 +25,20 @@ from tests.coordinator.storage.clusters import SQL, A, on_volume
 from tests.support.coordinator.storage_reconciliation import DISK, MIB, SEED, Cluster
 
 
+def create_without_file(cluster, path):
+    """Create a detached disk while no node reaches its volume."""
+    reports = [(agent, agent.storage) for agent in cluster.world.core.state.agents]
+    for agent, _ in reports:
+        agent.storage = None
+    cluster.ask(CreateVhd(path, MIB))
+    for agent, report in reports:
+        agent.storage = report
+
+
 @pytest.mark.parametrize("cold", [False, True])
 def test_database_that_agrees_with_the_volumes_is_unchanged(cold):
     cluster = Cluster()
-    cluster.ask(CreateVhd("Volume2/never-attached.vhd", MIB))
+    create_without_file(cluster, "Volume2/never-attached.vhd")
     cluster.ask(CreateVm("off", replace(on_volume(), disks=()), A, False))
 
     cluster.new_leader(cold)
@@ -377,7 +387,7 @@ def test_unknown_incarnation_with_open_files_is_fenced():
 @pytest.mark.parametrize(("force", "listed"), [(False, {"Volume2/new.vhd"}), (True, set())])
 def test_format_erases_detached_disks_that_have_no_file_yet(force, listed):
     cluster = Cluster()
-    cluster.ask(CreateVhd("Volume2/new.vhd", MIB))
+    create_without_file(cluster, "Volume2/new.vhd")
     cluster.ask(RemoveSharedVolume("Volume2"))
 
     cluster.ask(AddSharedVolume("Cluster Disk 2", force))

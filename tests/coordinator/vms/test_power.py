@@ -85,33 +85,25 @@ def test_shutdown_waits_for_guest_and_ends_off():
 
 
 @pytest.mark.parametrize(
-    ("revision", "reason", "powered_off", "wish"),
-    [
-        (5, "In other words.", True, "off"),
-        (5, POWERED_OFF, False, "on"),
-        (4, POWERED_OFF, False, "off"),
-        (4, "QEMU was killed.", False, "on"),
-    ],
+    ("reason", "powered_off", "wish"),
+    [("In other words.", True, "off"), (POWERED_OFF, False, "on")],
 )
-def test_only_an_older_agent_reports_a_power_off_by_its_reason(revision, reason, powered_off, wish):
-    world = with_linux(revision=revision)
-
+def test_power_off_is_not_read_from_the_reason(reason, powered_off, wish):
+    world = with_linux()
     power_off(world, reason, powered_off)
 
     assert world.vm(VM)["wish"] == wish
 
 
 @pytest.mark.parametrize(
-    ("revision", "reason", "sent", "logged"),
+    ("reason", "sent", "logged"),
     [
-        (7, "In other words.", PROGRAM_EXITED, PROGRAM_EXITED),
-        (7, f"QEMU died. Its console: {PROGRAM_EXIT_REASON} 1.", "", None),
-        (6, f"{PROGRAM_EXIT_REASON} 1.", "", PROGRAM_EXITED),
+        ("In other words.", PROGRAM_EXITED, PROGRAM_EXITED),
+        (f"QEMU died. Its console: {PROGRAM_EXIT_REASON} 1.", "", None),
     ],
 )
-def test_only_an_older_agent_reports_a_failed_program_by_its_reason(revision, reason, sent, logged):
-    world = with_linux(revision=revision)
-
+def test_failed_program_is_not_read_from_the_reason(reason, sent, logged):
+    world = with_linux()
     power_off(world, reason, powered_off=False, cause=sent)
 
     events = [row.value for row in world.store.range("event/", limit=1000)]
@@ -213,16 +205,6 @@ def test_guest_without_shutdown_service_refuses_request_but_goes_offline(guest, 
 
     assert placement(world, VM) == ["Offline@a"]
     assert "integration service" in world.vm(VM)["shutdown_failure"]
-
-
-def test_released_agent_gets_neither_new_order():
-    world = with_linux(reconfigures_vms=False)
-
-    assert refusal(world, PauseVm(VM)).code == "old-agent"
-    accepted(world, ShutDownVm(VM))
-
-    assert world.sent(messages.ShutDownVm) == world.sent(messages.PauseVm) == []
-    assert "too old" in world.vm(VM)["shutdown_failure"]
 
 
 def test_lost_heartbeat_fails_resource_after_is_alive_interval():

@@ -59,19 +59,14 @@ def test_setting_of_a_running_vm_changes_only_if_the_table_allows_it(setting):
         assert (answer.code, stored) == ("vm-on", {})
 
 
-@pytest.mark.parametrize("is_understood", [True, False])
-def test_export_order_has_the_settings_only_if_the_agent_understands_them(is_understood):
+def test_export_order_has_the_settings():
     world = world_with_vm(start=False, settings=CREATABLE)
-    for agent in world.core._context.state.agents:
-        agent.hello = replace(agent.hello, exports_settings=is_understood)
 
     world.ask(ExportVm(SQL, "/srv/backup"))
     world.after(2)
 
     sent = world.sent(TransferFiles)[-1].message.settings
-    assert {name: json.loads(value) for name, value in sent} == (
-        CREATABLE.exported() if is_understood else {}
-    )
+    assert {name: json.loads(value) for name, value in sent} == CREATABLE.exported()
 
 
 def test_processor_reserve_above_the_limit_is_refused_for_a_new_and_an_existing_vm():

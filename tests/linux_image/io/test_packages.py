@@ -119,7 +119,7 @@ def mirror(files, tmp_path, monkeypatch):
         thread.join()
 
 
-def start_build(folder, command="protocol.linux_image.io.cache"):
+def start_build(folder, command="linux_image.io.cache"):
     argv = [sys.executable, "-m", *command.split(), folder]
     return subprocess.Popen(argv, stderr=subprocess.PIPE, text=True)
 

@@ -199,7 +199,15 @@ def test_mypy_finds_every_module():
 
 
 def test_modules_run_and_import_without_user_packages(environment):
-    for module in ("agent", "coordinator", "san", "cli", "lab", "lab.relay", "lab.containers"):
+    for module in (
+        "agent",
+        "coordinator",
+        "san",
+        "cli",
+        "lab",
+        "lab.net.relay.io.command",
+        "lab.containers",
+    ):
         assert "usage" in environment.run("python", "-m", module, "--help").lower()
     script = "from agent.policies import Policy; import agent; print(agent.__file__)"
     assert environment.run("python", "-c", script).startswith(str(environment.site / "hvlab"))

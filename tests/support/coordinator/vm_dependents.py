@@ -27,8 +27,8 @@ class Lab(Cluster):
     def relist(self):
         self.state.reconciled_volumes.clear()
         self.world.after(2)
-        for agent in self.state.agents:
-            agent.hello = replace(agent.hello, runs_disk_jobs=True)
+        for agent in self.world.agents.values():
+            agent.creates_disks = False
 
     def store(self, key, **fields):
         """Change a row behind the leader's back, as a restore does."""

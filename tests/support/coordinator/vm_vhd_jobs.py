@@ -1,7 +1,5 @@
 """Shared set-up for tests of `coordinator/storage/vm/vhd_jobs.py`."""
 
-from dataclasses import replace
-
 from coordinator.requests import Accepted
 from coordinator.status.storage import vhds_of
 from coordinator.vms.lifecycle import StopVm
@@ -18,8 +16,8 @@ class Lab:
 
     def __init__(self):
         self.world, self.san, _ = with_two_volumes()
-        for agent in self.world.core.snapshot().state.agents:
-            agent.hello = replace(agent.hello, runs_disk_jobs=True)
+        for agent in self.world.agents.values():
+            agent.creates_disks = False
         self.world.ask(StopVm(SQL))
         self.world.after(2)
 

@@ -107,7 +107,7 @@ class PostcopySource:
         if not work.cancelled() and work.exception() is not None and not self._stop.is_set():
             self._spawn(self.close())
 
-    async def digest(self, verify: Verify, *, dense: bool) -> None:
+    async def digest(self, verify: Verify) -> None:
         """Compute the digest of the pages that the target will have, once the final scan is done.
 
         Completes with `MemoryDigested` or `PeerLost`.
@@ -121,7 +121,7 @@ class PostcopySource:
             return
         if not self._vm.is_ending:
             began_s = boottime()
-            digest = await self._vm.digest(verify, missing, dense=dense)
+            digest = await self._vm.digest(verify, missing)
             self._feed(MemoryDigested(self.attempt, digest, boottime() - began_s))
 
     async def close(self) -> None:

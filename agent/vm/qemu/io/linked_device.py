@@ -31,13 +31,8 @@ class LinkedDevice(Device):
             identity=vm_identity(config.spec.folder or config.name, config.spec.seed),
         )
 
-        def accepts_identity() -> bool:
-            # Only adapters need it, and a console's `Attach` also goes to older terminals.
-            return kind == socket.SOCK_DGRAM and switch is not None and switch.accepts_identity()
-
-        self._link = SwitchLink(
-            kind, guest, context, connect, on_output, accepts_identity=accepts_identity
-        )
+        is_adapter = kind == socket.SOCK_DGRAM
+        self._link = SwitchLink(kind, guest, context, connect, on_output, sends_identity=is_adapter)
         self.qemu_fd = self._link.qemu_end.fileno()
         """QEMU's end of the link.
 

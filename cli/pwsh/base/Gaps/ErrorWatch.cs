@@ -45,7 +45,7 @@ static class ErrorWatch
 
     static bool IsRefusal(HvlabException error) =>
         error.IsLabLimit || error.Category == ErrorCategory.NotImplemented
-        || error.Code is "not-supported" or "unsupported" or "not-modelled" or "old-agent" or "old-coordinator";
+        || error.Code is "not-supported" or "unsupported" or "not-modelled" or "old-coordinator";
 
     static void RecordRefusal(HvlabException error)
     {

@@ -1,4 +1,4 @@
-"""The relay's command line: `python -m lab.relay --topology FILE --doors FILE --socket PATH`."""
+"""The relay's command line."""
 
 import argparse
 import json
@@ -16,11 +16,10 @@ from lab.topology.topology import Topology, load_topology
 
 def parse_args() -> argparse.Namespace:
     parser = argparse.ArgumentParser(
-        prog="python -m lab.relay",
+        prog="python -m lab.net.relay.io.command",
         description="Forward traffic between a lab's programs with the link settings of its "
         "topology.",
-        epilog="example: python -m lab.relay --topology topology.yaml --doors relay.json "
-        "--socket relay.sock",
+        epilog="example: %(prog)s --topology topology.yaml --doors relay.json --socket relay.sock",
     )
     parser.add_argument(
         "--topology", required=True, type=Path, help="topology file with the link settings"
@@ -65,3 +64,7 @@ def main() -> int:
         sys.stderr.write(f"relay: {error}\n")
         return 1
     return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,4 +1,4 @@
-"""The VM switch's command line: `python -m lab.vmswitch LAB_FOLDER`.
+"""The VM switch's command line: `python -m lab.net.vmswitch.io.command LAB_FOLDER`.
 
 A worker runs it. It detaches at once, so that it survives the faults of that worker's node, and
 exits if the lab already has a switch.
@@ -15,7 +15,7 @@ from lab.net.vmswitch.config import NAME, write_process
 
 def main() -> int:
     parser = argparse.ArgumentParser(
-        prog="python -m lab.vmswitch",
+        prog="python -m lab.net.vmswitch.io.command",
         description="Connect the network adapters and consoles of a lab's Linux guests.",
     )
     parser.add_argument("folder", type=Path, help="the lab's folder")
@@ -49,3 +49,7 @@ def _run(folder: Path, *, ends_with_lab: bool) -> int:
     from lab.net.vmswitch.io.program import run
 
     return run(folder, ends_with_lab=ends_with_lab)
+
+
+if __name__ == "__main__":
+    sys.exit(main())

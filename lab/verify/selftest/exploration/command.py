@@ -1,6 +1,7 @@
-"""`python -m lab.exploration`: explore scenarios with increasing bounds until the time limit."""
+"""`make explore`: explore scenarios with increasing bounds until the time limit."""
 
 import argparse
+import sys
 import time
 from collections.abc import Iterator
 from dataclasses import replace
@@ -48,11 +49,11 @@ def explore_and_print(
 
 def main() -> int:
     parser = argparse.ArgumentParser(
-        prog="python -m lab.exploration",
+        prog="python -m lab.verify.selftest.exploration.command",
         description="Explore every execution of a short scenario on the real cores, with "
         "crashes, frozen nodes, leader changes and lost, delayed or duplicated "
         "messages at every point.",
-        epilog="example: python -m lab.exploration --story hand-over --deviations 2 --minutes 10",
+        epilog="example: %(prog)s --story hand-over --deviations 2 --minutes 10",
     )
     parser.add_argument(
         "--story", choices=[scenario.name for scenario in SCENARIOS], action="append"
@@ -86,3 +87,10 @@ def main() -> int:
             find_scenario(name), iter(range(args.deviations + 1)), until_s, args
         )
     return 0 if passed else 1
+
+
+if __name__ == "__main__":
+    try:
+        sys.exit(main())
+    except KeyboardInterrupt:
+        sys.exit("interrupted before completion")

@@ -6,19 +6,16 @@ from dataclasses import replace
 import pytest
 
 from agent.events import Event, LinkDown, LinkUp, MessageReceived
-from agent.membership.io.control_link import ControlLink
+from agent.membership.io.control_link import CLOSED_UNANSWERED, ControlLink
 from agent.membership.leader_discovery import WELCOME_TIMEOUT_S
 from protocol.io.link import Link, serve_links
 from protocol.messages import (
-    DiskIoReported,
     Heartbeat,
     Hello,
     HelloRejected,
     Message,
     Ping,
-    RetireWitness,
     Welcome,
-    WitnessRetired,
 )
 from protocol.names import (
     ClusterId,
@@ -30,7 +27,7 @@ from protocol.names import (
     Timing,
     ViewNumber,
 )
-from tests.compatibility.wire import samples
+from protocol.version import UNSTATED_RELEASE, VERSION
 
 WAIT_TIMEOUT_S = 20.0
 HERE, THERE = "127.88.6.1", "127.88.6.250"
@@ -113,7 +110,7 @@ async def test_closed_link_is_reported_and_reconnected() -> None:
 
         await first.close()
 
-        assert await agent.next() == LinkDown("the coordinator closed the link")
+        assert await agent.next() == LinkDown(CLOSED_UNANSWERED)
         assert await agent.next() == LinkUp()
         assert await next_message(await coordinator.link()) == HELLO
 
@@ -230,42 +227,29 @@ async def test_unclustered_node_has_no_welcome_timeout() -> None:
             assert coordinator.links.empty()
 
 
-async def test_stated_revision_holds_only_for_its_link():
+async def test_welcome_holds_only_for_its_link():
     async with both() as (agent, coordinator):
         link = await coordinator.link()
         await agent.next()
-        link.peer_revision = 4
-        await link.send(Welcome(ClusterId("c"), Term(1), Incarnation("a"), Timing(), revision=4))
+        await link.send(Welcome(ClusterId("c"), Term(1), Incarnation("a"), Timing()))
         await agent.next()
-        assert agent.link.can_send(DiskIoReported)
+        assert agent.link.is_welcomed
 
         await link.close()
         await agent.next()
 
         assert await agent.next() == LinkUp()
-        assert not agent.link.can_send(DiskIoReported)
+        assert not agent.link.is_welcomed
 
 
-async def test_coordinator_of_0_5_0_gets_the_answer_to_its_newer_order():
+async def test_link_that_closes_without_an_answer_names_both_releases():
     async with both() as (agent, coordinator):
         link = await coordinator.link()
         await agent.next()
         await next_message(link)
-        link.peer_revision = 4
-        await link.send(samples(RetireWitness)[0])
-        await agent.next()
 
-        agent.link.send(samples(WitnessRetired)[0])
+        await link.close()
 
-        assert isinstance(await next_message(link), WitnessRetired)
-        assert not agent.link.can_send(DiskIoReported)
-
-
-async def test_message_that_the_coordinator_lacks_ends_the_link_with_the_reason():
-    async with both() as (agent, coordinator):
-        await coordinator.link()
-        await agent.next()
-
-        agent.link.send(samples(WitnessRetired)[0])
-
-        assert "WitnessRetired" in (await agent.next()).reason
+        reason = (await agent.next()).reason
+        assert UNSTATED_RELEASE in reason
+        assert VERSION in reason

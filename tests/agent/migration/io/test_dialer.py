@@ -35,7 +35,7 @@ async def greeter(networks: Sequence[str], refused: str = "") -> AsyncIterator[i
     async def greet(sock: socket.socket, turns_away: bool) -> None:
         reply = await handshake.receive_expected(sock, StreamHello)
         away = Abandoned(reply.attempt, "no room") if turns_away else None
-        await handshake.send_message(sock, away or StreamAccepted(reply.attempt, reply.stream, ()))
+        await handshake.send_message(sock, away or StreamAccepted(reply.attempt, reply.stream))
 
     async def accept(listener: socket.socket, turns_away: bool) -> None:
         while True:
@@ -133,7 +133,7 @@ async def test_page_streams_connect_without_waiting_for_each_other():
             ]
             hellos = [await handshake.receive_expected(sock, StreamHello) for sock in socks]
             for sock, hello in zip(socks, hellos, strict=True):
-                await handshake.send_message(sock, StreamAccepted(A, hello.stream, ()))
+                await handshake.send_message(sock, StreamAccepted(A, hello.stream))
 
         order = order_of(listener.getsockname()[1], MigrationOptions(streams=8))
         async with asyncio.TaskGroup() as group:

@@ -87,7 +87,7 @@ async def test_unencrypted_traffic_contains_pages_and_token(tmp_path: Path) -> N
 
 # ---- strangers
 
-GREETING = StreamHello(CLUSTER, A, VM, E, HERE, THERE, TOKEN, 0, 2, 0, ("zero-pages",))
+GREETING = StreamHello(CLUSTER, A, VM, E, HERE, THERE, TOKEN, 0, 2, 0)
 
 
 async def reserved(here: Machine, there: Machine) -> Connect:

@@ -11,7 +11,7 @@ from protocol.messages import Abandoned, StreamAccepted
 from protocol.names import AttemptId
 
 WAIT_TIMEOUT_S = 10.0
-GREETED = StreamAccepted(AttemptId(1), 2, ("zero-pages",))
+GREETED = StreamAccepted(AttemptId(1), 2)
 Pair = tuple[socket.socket, socket.socket]
 
 
@@ -62,8 +62,3 @@ async def test_invalid_handshake_frame_raises_protocol_error(
     here.shutdown(socket.SHUT_WR)
     with pytest.raises(error):
         await asyncio.wait_for(handshake.receive_expected(there, StreamAccepted), WAIT_TIMEOUT_S)
-
-
-def test_common_capabilities_are_the_intersection() -> None:
-    assert handshake.common_capabilities(("later", "zero-pages")) == ("zero-pages",)
-    assert handshake.common_capabilities(()) == ()

@@ -30,7 +30,6 @@ from agent.events import (
     VmFailed,
 )
 from agent.guests import check_wave
-from agent.migration.io import handshake
 from agent.migration.reconnect_events import ConnectionBroken
 from protocol.codec import LENGTH, encode_frame
 from protocol.messages import Abandoned, RoundEnded, StreamAccepted, StreamHello
@@ -217,7 +216,7 @@ async def test_closing_while_connecting_leaves_nothing_open(tmp_path: Path) -> N
 
 # ---- strangers
 
-GREETING = StreamHello(CLUSTER, A, VM, E, HERE, THERE, TOKEN, 0, 2, 0, handshake.CAPABILITIES)
+GREETING = StreamHello(CLUSTER, A, VM, E, HERE, THERE, TOKEN, 0, 2, 0)
 STRANGERS = {
     "wrong token": encode_frame(replace(GREETING, token="x" * 32)),
     "wrong epoch": encode_frame(replace(GREETING, epoch=Epoch(4))),

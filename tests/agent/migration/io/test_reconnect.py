@@ -25,7 +25,6 @@ from agent.events import (
     SourceConnected,
 )
 from agent.guests import check_wave
-from agent.migration.io import handshake
 from agent.migration.reconnect_events import (
     ConnectionBroken,
     Reconnect,
@@ -300,7 +299,7 @@ async def test_closing_while_reconnecting_leaves_nothing_open(lab: Lab) -> None:
 
 # ---- who may go on
 
-GREETING = StreamHello(CLUSTER, A, VM, E, HERE, THERE, TOKEN, 0, 2, 0, handshake.CAPABILITIES)
+GREETING = StreamHello(CLUSTER, A, VM, E, HERE, THERE, TOKEN, 0, 2, 0)
 
 
 async def answer(lab: Lab, first_message: StreamHello) -> object:

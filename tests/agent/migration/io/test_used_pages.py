@@ -146,12 +146,7 @@ async def test_guest_writes_unused_pages_during_and_after_post_copy(tmp_path):
 
 
 @pytest.mark.parametrize("kept", [False, True])
-@pytest.mark.parametrize("is_released_agent", [False, True])
-async def test_pages_given_back_are_zero_in_a_cached_image(
-    tmp_path, monkeypatch, kept, is_released_agent
-):
-    if is_released_agent:
-        monkeypatch.setattr(handshake, "CAPABILITIES", ("zero-pages",))
+async def test_pages_given_back_are_zero_in_a_cached_image(tmp_path, kept):
     spec, back = replace(spec_of(64 << 20, Workload("idle")), memory_in_use=8 << 20), AttemptId(8)
     async with pair(tmp_path, kept_bytes=8 << 20) as (here, there):
         await with_guest(here, spec)
@@ -167,8 +162,7 @@ async def test_pages_given_back_are_zero_in_a_cached_image(
         record = await finish(there, here, 0, back)
 
         assert len(contents(here)) == 2048 - 695 - 10 + 1
-        if not is_released_agent:
-            assert record.kept_pages == kept * (2048 - 695 - 10)
+        assert record.kept_pages == kept * (2048 - 695 - 10)
 
 
 async def test_target_refuses_pages_in_use_that_do_not_fit_its_machine(tmp_path):

@@ -19,11 +19,11 @@ def paused(memory):
     return PausedVm(VmName("vm"), Epoch(3), spec, memory, lambda: True)
 
 
-async def save(folder, size_bytes, pages, dense=False):
+async def save(folder, size_bytes, pages):
     with closing(VmMemory.create("source", size_bytes)) as memory:
         memory.array[pages, 5] = [page + 1 for page in pages]
         memory.array[1] = 0
-        await write_memory(LocalFolder(folder), paused(memory), "/state", dense=dense)
+        await write_memory(LocalFolder(folder), paused(memory), "/state")
         assert memory.in_use().pages == len(pages) + 1
 
 
@@ -43,8 +43,11 @@ async def test_unused_pages_take_no_space_and_stay_unused(tmp_path, pages):
     assert await restore(tmp_path, 64 << 30) == {page: page + 1 for page in pages}
 
 
-async def test_dense_state_has_the_released_format_and_restores_only_used_pages(tmp_path):
-    await save(tmp_path, 16 << 20, [0, 2, 4095], dense=True)
+async def test_memory_that_is_all_in_use_has_format_1_and_restores_only_nonzero_pages(tmp_path):
+    with closing(VmMemory.create("source", 16 << 20)) as memory:
+        memory.array[:] = 0
+        memory.array[[0, 2, 4095], 5] = [1, 3, 4096]
+        await write_memory(LocalFolder(tmp_path), paused(memory), "/state")
 
     assert json.loads((tmp_path / "state/state.json").read_text())["format"] == 1
     assert (tmp_path / "state/memory.vhd").read_bytes()[2 * PAGE_BYTES + 40] == 3

@@ -11,18 +11,12 @@ from coordinator.vms.create_request import CreateVm
 from protocol.messages import StartVm
 from protocol.messages.disk_jobs import Effect
 from protocol.names import Fill, LinuxGuest, VmDisk, VmSpec
-from protocol.revisions import PROTOCOL_REVISION
 from protocol.workload import LINUX_WORKLOAD
 from tests.support.coordinator.vm_vhd_jobs import CHILD, MIB, Lab
 
 GUEST = LinuxGuest(disk_image="/own.img")
 DISKS = (VmDisk("Volume1", "gold/disk1.vhdx", MIB),)
 SPEC = VmSpec(128 * MIB, LINUX_WORKLOAD, Fill.ZERO, 1, DISKS, "Volume1", guest=GUEST)
-
-
-def set_revision(lab, revision):
-    for agent in lab.world.core.state.agents:
-        agent.hello = replace(agent.hello, linux_problem="", revision=revision)
 
 
 def starts(lab):
@@ -33,16 +27,20 @@ def starts(lab):
 @pytest.fixture
 def lab():
     lab = Lab()
-    set_revision(lab, PROTOCOL_REVISION)
+    for agent in lab.world.core.state.agents:
+        agent.hello = replace(agent.hello, linux_problem="")
     return lab
 
 
 @pytest.fixture
 def unfilled(lab):
-    """The lab has a VM that was created while its agents were too old for the job."""
-    set_revision(lab, 4)
+    """The lab has a VM that was created while no node reached its volume."""
+    reports = [(agent, agent.storage) for agent in lab.world.core.state.agents]
+    for agent, _ in reports:
+        agent.storage = None
     assert isinstance(lab.world.ask(CreateVm("gold", SPEC, None, start=False)), Accepted)
-    set_revision(lab, PROTOCOL_REVISION)
+    for agent, report in reports:
+        agent.storage = report
     return lab
 
 

@@ -1,7 +1,5 @@
 """What orders tell a node about their files, and what its storage layer then refuses by itself."""
 
-from dataclasses import replace
-
 import pytest
 
 from agent.storage.errors import HasChildren, NoSuchFile
@@ -44,7 +42,7 @@ def spec_of_start(lab):
 
 def sent_spec(lab):
     state = lab.world.core.state
-    return expectations.for_vm(state, state.agents.by_node("a"), vm_of(lab).spec)
+    return expectations.for_vm(state, vm_of(lab).spec)
 
 
 async def run_last_job(lab, node):
@@ -62,14 +60,6 @@ def test_expectations_are_not_stored(lab):
     spec_of_start(lab)
     assert not vm_of(lab).spec.disks[0].must_exist
     assert vm_of(lab).spec.nodes_without_children == ()
-
-
-def test_agent_of_an_earlier_release_is_sent_no_field_that_it_lacks(lab):
-    for agent in lab.world.core.state.agents:
-        agent.hello = replace(agent.hello, revision=1)
-    spec = spec_of_start(lab)
-    assert not spec.disks[0].must_exist
-    assert spec.nodes_without_children == ()
 
 
 def test_nodes_are_cleared_only_while_no_child_is_known(lab):

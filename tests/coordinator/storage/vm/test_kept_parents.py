@@ -1,7 +1,5 @@
 """What the coordinator does when a clean-up keeps a disk for a child that the database lacks."""
 
-from dataclasses import replace
-
 import pytest
 
 from coordinator.storage.vm.cleanup import SETTLE_S
@@ -49,11 +47,3 @@ def test_removal_is_repeated_while_the_child_may_be_about_to_go():
 
     lab.world.after(SETTLE_S)
     assert not lab.state.cache.deleted[SQL].files
-
-
-def test_agent_of_an_earlier_release_is_sent_no_field_that_it_lacks():
-    lab = Lab()
-    for agent in lab.state.agents:
-        agent.hello = replace(agent.hello, revision=2)
-    lab.ask(DeleteVm(SQL))
-    assert lab.orders(RemoveFiles)[-1].nodes_without_children == ()

@@ -140,22 +140,3 @@ def test_migration_reports_a_guest_that_its_target_lost_after_the_commit():
     intercept(world["b"], Decided, lose)
 
     assert world.attempt(migrate(world))["memory_lost"] == "Pages are gone."
-
-
-@pytest.mark.parametrize(
-    "report",
-    [
-        {"fallback": "post-copy-unavailable"},
-        {"stop_reason": "Done. Fell back to pre-copy because the target reported: no."},
-    ],
-    ids=["code", "released-sentence"],
-)
-def test_migration_reports_its_fallback_as_a_code(report):
-    world = cluster()
-
-    def fall_back(head, order):
-        return Ended(*head, order.attempt, True, order.decision, (), **report)
-
-    intercept(world["a"], Decided, fall_back)
-
-    assert world.attempt(migrate(world))["fallback"] == "post-copy-unavailable"

@@ -62,17 +62,6 @@ def test_a_name_that_clashes_is_refused_by_create_and_import(first, second):
         assert repr(first) in refusal.message
 
 
-def test_a_released_agent_imports_only_from_a_folder_of_the_name_of_the_vm():
-    world, _, _ = with_two_volumes()
-    for agent in world.core.state.agents:
-        agent.hello = replace(agent.hello, revision=0)
-
-    answer = world.ask(ImportVm(create("web"), "/srv/old-web"))
-    assert answer.code == "bad-path"
-    assert answer.is_lab_limit
-    assert isinstance(world.ask(ImportVm(create("web"), "/srv/web")), Accepted)
-
-
 def delete_one_of_a_pair():
     world, san, _ = with_two_volumes()
     store_namesake(world, V1)

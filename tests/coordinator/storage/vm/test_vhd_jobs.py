@@ -21,7 +21,7 @@ from coordinator.storage.vm.vhds import AddVmDisk, DeleteVhd, RemoveVmDisk
 from coordinator.storage.volumes.plans import RemoveSharedVolume, RenameSharedVolume
 from coordinator.vms.create_request import CreateVm
 from coordinator.vms.lifecycle import DeleteVm, StartVm
-from coordinator.vms.transfers import CancelTransfer, ExportVm
+from coordinator.vms.transfers import ExportVm
 from protocol.messages import RemoveFiles, RunDiskJob
 from protocol.messages.disk_jobs import VhdFacts
 from protocol.names import VhdKind, VmDisk
@@ -174,18 +174,6 @@ def test_dynamic_disks_may_be_larger_than_their_volume_but_fixed_ones_may_not(la
     lab.do(AddVmDisk(SQL, VHD_BYTES_MAX, kind=VhdKind.DYNAMIC), MoveVmStorage(SQL, "Volume2"))
 
 
-def test_a_released_agent_is_never_sent_a_dynamic_disk(lab):
-    agent = lab.world.core.snapshot().state.agents.by_node(A)
-    agent.hello = replace(agent.hello, reconfigures_vms=False, runs_disk_jobs=False)
-
-    assert lab.run(new_vm("thin", VmDisk("", "", MIB, kind=VhdKind.DYNAMIC))).code == "old-agent"
-    lab.do(AddVmDisk(SQL, MIB, kind=VhdKind.DYNAMIC), ExportVm(SQL, "/srv"))
-    assert lab.world.vm(SQL)["transfer"]["node"] != A
-    lab.do(CancelTransfer(SQL), CreateVhd(BASE, MIB))
-    assert lab.worker.name != A
-    assert lab.do(StartVm(SQL))["node"] != A
-
-
 def test_a_chain_has_a_depth_limit(lab):
     lab.do(CreateVhd("Volume1/1.vhd", MIB))
     for depth in range(1, CHAIN_DEPTH_MAX):
@@ -274,16 +262,13 @@ def test_a_merge_gives_the_vm_the_destination_and_deletes_the_merged_files(chain
     assert chain.removed() == {"top.vhdx", "child.vhdx"}
 
 
-def test_only_a_sparse_disk_without_children_is_compacted_and_not_by_a_released_agent():
+def test_only_a_sparse_disk_without_children_is_compacted():
     lab = Lab()
     lab.do(CreateVhd(BASE, MIB, VhdKind.DYNAMIC), CreateVhd(CHILD, 0, parent=BASE))
 
     assert lab.do(CompactVhd(CHILD))["parent"] == BASE
     assert lab.run(CompactVhd(BASE)).code == "vhd-has-children"
     assert lab.run(CompactVhd(OWN)).code == "fixed-disk"
-    for agent in lab.world.core.snapshot().state.agents:
-        agent.hello = replace(agent.hello, revision=0)
-    assert lab.run(CompactVhd(CHILD)).code == "volume-not-reached"
 
 
 STRANDED = f"{C}:/VMs/child.vhd"

@@ -23,10 +23,12 @@ from coordinator.store.interface import (
     StaleTerm,
     Store,
     Txn,
+    pack,
 )
-from coordinator.store.io.etcd import EtcdStore
-from coordinator.store.io.etcd_gateway import Gateway, check_endpoint
+from coordinator.store.io.etcd import COORDINATOR_KEYS, OWNER_SUFFIX, EtcdStore
+from coordinator.store.io.etcd_gateway import Gateway, check_endpoint, to_base64
 from protocol.errors import Refused, StoreError
+from protocol.version import UNSTATED_RELEASE, VERSION
 from tests.authority import make_certificate
 from tests.cli.fake_api import FakeApi, serving
 from tests.coordinator.store import test_interface as contract
@@ -135,6 +137,28 @@ async def test_prefix_claimed_by_one_lab_is_refused_to_another(etcd: Etcd) -> No
         await other.claim("demo", "c2", "b")
         with pytest.raises(Refused, match=rf"{prefix}.*belongs to 'demo', not to 'other'"):
             await other.claim("other", "c3", "c")
+
+
+async def test_coordinator_is_refused_while_one_of_another_release_runs(etcd: Etcd) -> None:
+    async with opened(etcd, a_prefix()) as store:
+        alive = {"key": store.key(f"{COORDINATOR_KEYS}c1/alive"), "value": to_base64(pack({}))}
+        await store.gateway.write("kv/put", alive)
+        await store.gateway.write(
+            "kv/put", {"key": store.key("owner"), "value": to_base64(pack({"lab": "demo"}))}
+        )
+        before = await store.range("")
+
+        with pytest.raises(Refused, match=rf"c1.*{UNSTATED_RELEASE}.*c2.*{VERSION}"):
+            await store.claim("demo", "c2", "b")
+
+        assert await store.range("") == before
+
+
+async def test_claimed_prefix_is_refused_by_coordinators_that_check_no_release(etcd: Etcd) -> None:
+    async with opened(etcd, a_prefix()) as store:
+        await store.claim("demo", "c1", "a")
+
+        assert (await store.get("owner")).value == {"lab": f"demo{OWNER_SUFFIX}"}
 
 
 async def test_same_coordinator_name_from_another_state_folder_is_refused(etcd: Etcd) -> None:

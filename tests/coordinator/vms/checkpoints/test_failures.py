@@ -1,7 +1,6 @@
 """What a failed checkpoint job leaves and reports, and the ways out of a damaged VM."""
 
 import itertools
-from dataclasses import replace
 
 import pytest
 
@@ -129,8 +128,6 @@ def test_repeated_group_stop_does_not_end_a_save_that_waits(cluster):
 
 
 def copied_file(cluster, request):
-    for agent in cluster.world.core.snapshot().state.agents:
-        agent.hello = replace(agent.hello, runs_disk_jobs=True)
     cluster.world.ask(request)
     return cluster.orders(RunDiskJob)[-1].steps[-1].source.path
 

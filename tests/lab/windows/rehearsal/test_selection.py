@@ -101,14 +101,6 @@ def test_only_a_case_that_is_not_required_may_give_no_result():
     assert reasons(agenda)["vm-off@vm1"] == "it missed"
 
 
-def test_case_in_a_module_keeps_its_name_without_the_file():
-    clean = run(calls=[replace(DRAIN, script="/scripts/Nodes.psm1")])
-
-    agenda = choose(clean, names=["call-fails@suspend-clusternode:1"])
-
-    assert names(agenda) == ["call-fails@Suspend-ClusterNode:Nodes.psm1:1"]
-
-
 def test_unknown_case_is_refused_with_the_known_ones():
     with pytest.raises(UsageError, match="call-fails@Suspend-ClusterNode:1"):
         choose(DRAINED, names=["call-fails@Stop-VM:1"])

@@ -2,7 +2,6 @@
 
 import asyncio
 import contextlib
-import os
 import select
 import socket
 import time
@@ -16,15 +15,14 @@ from agent.network.io.proxy_adapter import TunnelConfig
 from agent.network.io.switch_link import (
     GuestIdentity,
     SwitchLink,
-    VmSwitchConfig,
     connect_console,
     connect_tunnel,
 )
 from lab.net.clients.serial_console import SerialConsole
 from lab.net.netns.cuts import Cut
 from lab.net.netns.records import write_cuts
-from lab.net.vmswitch.config import GuestNetwork, control_path, socket_path, write_process
-from lab.net.vmswitch.control import is_older_switch, read_hits, reload_cuts
+from lab.net.vmswitch.config import GuestNetwork, socket_path
+from lab.net.vmswitch.control import read_hits, reload_cuts
 from lab.net.vmswitch.forwarding import BROADCAST, IPV4
 from lab.net.vmswitch.io.program import VmSwitch
 from protocol.io.clock import boottime
@@ -264,15 +262,3 @@ async def test_cut_between_nodes_meets_a_guest_that_migrates_behind_it(rig):
 
     assert await rig.receive(target) == marker
     assert await asyncio.to_thread(read_hits, rig.folder) == {cut}
-
-
-@pytest.mark.parametrize("is_older", [False, True])
-async def test_older_switch_is_known_by_its_lack_of_a_control_socket(rig, is_older):
-    write_process(rig.folder, os.getpid())
-    config = VmSwitchConfig("node1", str(socket_path(rig.folder)), (), ())
-    if is_older:
-        control_path(rig.folder).unlink()
-
-    assert is_older_switch(rig.folder) is is_older
-    assert config.accepts_identity() is not is_older
-    assert await asyncio.to_thread(read_hits, rig.folder) == set()

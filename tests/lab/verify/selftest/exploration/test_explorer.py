@@ -1,4 +1,4 @@
-"""Exhaustive exploration with few deviations; `python -m lab.exploration` goes deeper."""
+"""Exhaustive exploration with few deviations; `make explore` goes deeper."""
 
 import gc
 import pickle

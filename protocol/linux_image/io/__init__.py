@@ -1,1 +1,0 @@
-"""Holds the alias `cache.py`."""
