@@ -31,7 +31,7 @@ from protocol.errors import (
 )
 from protocol.messages import Hello, Message
 from protocol.schema import BYTES_MAX, ITEMS_MAX, STRING_CHARS_MAX, Schema
-from protocol.version import VERSION
+from protocol.version import VERSION, describe_other_release
 
 PROTOCOL_VERSION = 1
 OLDEST_VERSION = max(1, PROTOCOL_VERSION - 1)
@@ -146,7 +146,8 @@ def _refuse_hello(data: bytes, release: str | None) -> None:
     """Raise `OtherRelease` if `data` is a `Hello`. In every release it begins with the node."""
     match _unpack_untrusted(data[1:]):
         case ["Hello", str(node), *_]:
-            raise OtherRelease(re.sub(r"[^\w.-]", "?", node[:_NODE_CHARS_MAX]), release)
+            name = re.sub(r"[^\w.-]", "?", node[:_NODE_CHARS_MAX])
+            raise OtherRelease(name, describe_other_release(release, "the coordinator"))
 
 
 def encode_frame(message: Message, version: int | None = None) -> bytes:

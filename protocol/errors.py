@@ -25,8 +25,6 @@ hierarchy and is not caught.
 
 from typing import ClassVar
 
-from protocol.version import describe_other_release
-
 
 class ClusterError(Exception):
     """Base class of expected errors. `message` is one sentence that a user can act on.
@@ -101,9 +99,9 @@ class VersionMismatch(ProtocolError):
 class OtherRelease(ProtocolError):
     """The `Hello` of `node` is of another release, so nothing more of it was decoded."""
 
-    def __init__(self, node: str, release: str | None) -> None:
+    def __init__(self, node: str, reason: str) -> None:
         self.node = node
-        self.reason = describe_other_release(release, "the coordinator")
+        self.reason = reason
         super().__init__(f"Node {node} is refused, because {self.reason}.")
 
 
