@@ -50,7 +50,10 @@ def _find_data(folder: Path, deadline: float) -> Iterator[str]:
         else:
             yield from (path for path, file in files.items() if _has_data(file, deadline))
     for drive in [*folder.glob("nodes/*/C"), *folder.glob("nodes/*/vms")]:
-        yield from (path for path, file in files_on(drive).items() if _has_data(file, deadline))
+        configurations = {file.name for file in drive.glob("*.json") if drive.name == "vms"}
+        for path, file in files_on(drive).items():
+            if path not in configurations and _has_data(file, deadline):
+                yield path
     yield from _files_of_scripts(folder / "drives")
 
 
