@@ -54,7 +54,7 @@ def render(data: Data) -> Renderables:
     parts = [*parts, *_describe_failed_interfaces(data)]
     parts += [f"NOT APPLIED by the last up: {line}" for line in data.get("not_applied", ())]
     rejected = (*data.get("rejected", ()), *data.get("rejected_by_nodes", ()))
-    return [*parts, *(f"AUTHENTICATION FAILED {describe_rejection(row)}" for row in rejected)]
+    return [*parts, *(f"HANDSHAKE FAILED {describe_rejection(row)}" for row in rejected)]
 
 
 async def show_status(whole: bool, session: Session) -> int:

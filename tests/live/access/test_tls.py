@@ -244,7 +244,7 @@ def test_a_wrong_password_is_logged_once_shown_in_status_and_can_be_corrected(si
 
     async def listed():
         _, out, _ = await asyncio.to_thread(cli.call, "status", "--api", f"{follower},{url}")
-        return " ".join(out.split()) if "AUTHENTICATION FAILED" in out else None
+        return " ".join(out.split()) if "HANDSHAKE FAILED" in out else None
 
     assert "refused the password" in uvloop.run(until("no line in status", listed, WITHIN_S))
     first, *later = uvloop.run(site.logged("c3", "authentication-failed"))

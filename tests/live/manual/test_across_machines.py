@@ -253,7 +253,7 @@ def test_one_client_and_one_writing_guest_last_through_all_documented_steps(
     assert "does not have the address 10.0.1.11" in misplaced
     status = machines.run(FORM)
     assert "Cluster campus: quorum, 3 of 3 votes" in status
-    assert "AUTHENTICATION FAILED" not in status
+    assert "HANDSHAKE FAILED" not in status
 
     (tmp_path / "ca.pem").write_text(machines.run("cat site/admin/ca.pem"))
     monkeypatch.setenv("HVLAB_CA_FILE", str(tmp_path / "ca.pem"))
