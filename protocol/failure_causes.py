@@ -12,11 +12,6 @@ PROGRAM_EXITED = "program-exited"
 PROGRAM_EXIT_REASON = "The program exited with status"
 
 
-def cause_of_released_reason(reason: str, target: str | None) -> str:
-    """Return the code for a reason from an agent or a store up to 0.2.0, which have no codes."""
-    return NO_MIGRATION_NETWORK if f"cannot connect to {target} (" in reason else ""
-
-
 def fallback_of_released_reason(reason: str) -> str:
     """Return the code for a stop reason of a release up to 0.6.0, which had no such code."""
     return POST_COPY_UNAVAILABLE if "Fell back to pre-copy because the target" in reason else ""

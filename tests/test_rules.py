@@ -83,6 +83,7 @@ MAY_SEARCH_MESSAGES = {
     "coordinator/history/io/compaction.py",
     "coordinator/io/api/tls_listener.py",
     "coordinator/store/io/etcd_gateway.py",
+    "coordinator/store/upgrade.py",
 }
 VAGUE_NAMES = {"one", "found", "told"}
 ASSERTION_NAME = re.compile(r"(assert|check|expect|raises|warns|deprecated_call|fail)(_|$)")

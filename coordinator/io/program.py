@@ -238,6 +238,7 @@ async def _open_store(settings: Settings, slot: int) -> SqliteStore | EtcdStore:
     store = await EtcdStore.open(settings.etcd, prefix, settings.etcd_credentials)
     try:
         await store.claim(settings.lab, settings.leader, _instance_id(settings.state_dir))
+        await store.upgrade()
     except BaseException:
         await store.close()
         raise

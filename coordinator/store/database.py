@@ -21,9 +21,10 @@ from coordinator.store.network_rows import MIGRATION_NETWORKS, network_key
 from coordinator.store.queue_rows import queued_key
 from coordinator.store.rows import CLUSTER, COUNTER, VIEW, VmRow, attempt_key, node_key
 from coordinator.store.tombstones import DeletedRow, cluster_tombstone_key, evicted_key
+from coordinator.store.upgrade import STORE_VERSION, upgrade_row
 from protocol.names import ClusterId, Term, VmName
 
-FORMAT = 1
+FORMAT = STORE_VERSION
 ROWS_BYTES_MAX = 32 * 1024 * 1024
 """Maximum uncompressed size of a copy. A larger one is rejected."""
 
@@ -101,7 +102,7 @@ def deserialize(content: bytes, term: Term, revision: int) -> Snapshot:
     cache = StoreCache()
     for key, value in rows.items():
         try:
-            cache.apply(key, revision, value)
+            cache.apply(key, revision, upgrade_row(key, value))
         except Exception as error:  # any field may have the wrong type
             raise InvalidDatabase(f"row {key} is malformed ({error!r})") from error
     if cache.cluster is None or cache.view is None:
@@ -123,9 +124,10 @@ def _decode_rows(content: bytes) -> Rows:
         raise
     except (zlib.error, ValueError, TypeError, msgpack.UnpackException) as error:
         raise InvalidDatabase(f"it cannot be decoded ({error})") from error
-    if format_ != FORMAT:
+    if format_ not in range(1, FORMAT + 1):
         raise InvalidDatabase(
-            f"it has format {format_}, but this coordinator supports format {FORMAT}"
+            f"it has format {format_}, but this coordinator supports up to {FORMAT}: use the "
+            "version that wrote it, or a newer one"
         )
     for key, value in rows.items():
         _check_row(key, value)

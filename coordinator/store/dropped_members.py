@@ -47,22 +47,6 @@ class DroppedMember:
     cause: DropCause
 
 
-_RELEASED_REASONS = {
-    "it came back as a new incarnation": DropCause.RESTARTED,
-    "it restarted with a new incarnation": DropCause.RESTARTED,
-    "it is unheard on every network": DropCause.UNREACHABLE,
-    "it missed heartbeats on all networks": DropCause.UNREACHABLE,
-    "its links to members that stay are broken": DropCause.LINKS_BROKEN,
-    "its links to the remaining members are broken": DropCause.LINKS_BROKEN,
-    "the quorum was forced without it": DropCause.FORCED,
-    "quorum was forced without it": DropCause.FORCED,
-    "an operator has stopped it": DropCause.STOPPED,
-    "an operator has evicted it": DropCause.EVICTED,
-    "it is quarantined": DropCause.QUARANTINED,
-}
-"""Up to 0.4.0 only the sentence was stored. The one that is missing here names a lease's length."""
-
-
 def _write(members: tuple[DroppedMember, ...]) -> dict[str, Any]:
     dropped = [[member.node, member.incarnation, member.reason] for member in members]
     causes = [member.cause.value for member in members]
@@ -71,9 +55,7 @@ def _write(members: tuple[DroppedMember, ...]) -> dict[str, Any]:
 
 def _read(row: Mapping[str, Any]) -> tuple[DroppedMember, ...]:
     dropped = row["dropped"]
-    causes = row.get("drop_causes") or [
-        _RELEASED_REASONS.get(reason, DropCause.NO_LEASE) for _, _, reason in dropped
-    ]
+    causes = row.get("drop_causes", ())
     return tuple(
         DroppedMember(node, incarnation, reason, DropCause(cause))
         for (node, incarnation, reason), cause in zip(dropped, causes, strict=True)

@@ -7,7 +7,7 @@ from typing import Annotated, Any
 
 from coordinator.store.group_properties import GROUP, RESOURCE, Kind, Value
 from coordinator.store.serialization import Data
-from protocol.names import Epoch, Incarnation, NodeName, VmName
+from protocol.names import Incarnation, NodeName, VmName
 from protocol.records import (
     Always,
     Form,
@@ -113,9 +113,6 @@ class GroupRow(Record):
     retry_at: Always[float | None] = None
     waits_until: Always[float] = 0.0
     passed: Mandatory[tuple[Incarnation, ...]] = ()
-    configuration_online_at: Epoch | None = None
-    """Written by released versions, and only kept. Replaced by `VmRow.configuration`."""
-
     rules: tuple[str, ...] = ()
     """The keys of the group's affinity rules and of its group set."""
 

@@ -2,7 +2,7 @@
 
 import enum
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import Annotated, Any, Self
 
 from coordinator.store.checkpoint_rows import NO_CHECKPOINTS, Checkpoints
@@ -21,7 +21,6 @@ from coordinator.store.serialization import (
 from coordinator.store.transfer_rows import Transfer
 from coordinator.store.vhd_rows import DetachedVhdRow, Mount
 from protocol.checkpoints.tree import Tree
-from protocol.failure_causes import cause_of_released_reason, fallback_of_released_reason
 from protocol.messages import RoundRecord
 from protocol.migration_options import DEFAULT_MIGRATION_OPTIONS, MigrationOptions
 from protocol.names import (
@@ -623,17 +622,6 @@ class AttemptRow(Record):
     @property
     def closed(self) -> bool:
         return self.ended_at is not None
-
-    @classmethod
-    def read(cls, data: Data) -> Self:
-        """Read the row, and add its codes if a version without them wrote the row."""
-        row: Self = form_of(cls).read(data)
-        if row.cause or not row.reason:
-            return row
-        if fallback := fallback_of_released_reason(row.reason):
-            row = replace(row, fallback=fallback)
-        cause = cause_of_released_reason(row.reason, row.target)
-        return replace(row, cause=cause) if cause else row
 
 
 @dataclass(frozen=True, slots=True)

@@ -25,7 +25,9 @@ from agent.witness.record import pack_record, unpack_record
 from coordinator.history.summary import SUMMARY, Summary
 from coordinator.store import database
 from coordinator.store.cache import StoreCache
+from coordinator.store.io.sqlite import SqliteStore
 from coordinator.store.io.sqlite_check import check_store
+from coordinator.store.upgrade import upgrade_row
 from lab.bench.experiment.saved import read_saved
 from lab.faults.listing import Listing
 from lab.process.home import read_record as read_lab
@@ -86,6 +88,9 @@ STORES = {
 VM_STORES = ("labs/vms/coordinator/coordinator.sqlite", "vms-backup.sqlite")
 NOT_PARSED = ("event/", "term", "secret")
 """Rows that the coordinator uses as plain data."""
+
+UNUSED_FIELD = ".group/a.configuration_online_at = 4"
+"""The one value that the upgrade removes. Only `c04dfc88` has written or used it."""
 
 
 @pytest.fixture(scope="module")
@@ -171,14 +176,31 @@ def check_rows(path, cluster, vms, kinds, common=COMMON_ROWS):
 
     book = StoreCache()
     for key, value in rows.items():
-        book.apply(key, 1, value)
+        book.apply(key, 1, upgrade_row(key, value))
 
     assert book.vms.keys() == vms
     parsed = {key: value for key, value in rows.items() if not key.startswith(NOT_PARSED)}
     # `by` identifies the transaction that wrote a row. Each write replaces it.
     content = {key: {k: v for k, v in row.items() if k != "by"} for key, row in parsed.items()}
     summary = Summary.read(rows.get(SUMMARY)).data()
-    assert_kept(leaves(content), leaves(written_again(book) | {SUMMARY: summary}))
+    written = written_again(book) | {SUMMARY: summary}
+    assert_kept(set(leaves(content)) - {UNUSED_FIELD}, leaves(written))
+
+
+async def test_upgrade_of_each_store_and_backup_loses_nothing(files, tmp_path):
+    paths = sorted(files.rglob("*.sqlite"))
+    assert paths
+    for number, path in enumerate(paths):
+        before = stored_rows(path)
+        store = await SqliteStore.open(shutil.copy(path, tmp_path / f"{number}.sqlite"))
+        after = {row.key: dict(row.value) for row in await store.range("", limit=len(before))}
+        await store.close()
+
+        assert after == {key: upgrade_row(key, value) for key, value in before.items()}
+        for row in after.values():
+            if "stored_id" in row:
+                row["id"] = row["stored_id"]
+        assert_kept(set(leaves(before)) - {UNUSED_FIELD}, leaves(after))
 
 
 def test_volumes_hold_the_files_that_were_exported(files):
@@ -233,7 +255,7 @@ def test_recorded_identity_is_found_for_each_kind_of_disk(name, releases):
     files = files_on_volume((lab / "san/luns/data1.img").read_bytes())
     cache = StoreCache()
     for key, value in stored_rows(lab / "coordinator/coordinator.sqlite").items():
-        cache.apply(key, 1, value)
+        cache.apply(key, 1, upgrade_row(key, value))
     (disk,) = cache.vms[name].spec.disks
 
     identities = read_identities(files[f"/{name}/{name}.json"].decode())
@@ -428,7 +450,7 @@ def test_ports_on_which_a_guest_has_listened_are_read(release, releases):
     lab = releases[release] / "labs/renamed"
     cache = StoreCache()
     for key, value in stored_rows(lab / "coordinator/coordinator.sqlite").items():
-        cache.apply(key, 1, value)
+        cache.apply(key, 1, upgrade_row(key, value))
     (path,) = lab.glob("consoles/*.ports")
 
     assert ListenedPorts(path, cache.vms["app"].spec).read() == [8080]

@@ -4,7 +4,6 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from coordinator.eventlog.corrections import with_current_id
 from coordinator.history.io.pages import number_of, pages_down_from, read_counter
 from coordinator.status.io import from_status
 from coordinator.store.interface import Row, Store
@@ -115,5 +114,5 @@ async def _bisect_time(store: Store, log_filter: LogFilter, until: float, newest
 def _matching_events(
     rows: Iterable[Row], matches: Callable[[Mapping[str, Any]], bool]
 ) -> list[dict[str, Any]]:
-    events = (with_current_id(from_status.event(row)) for row in rows if row.value is not None)
+    events = (from_status.event(row) for row in rows if row.value is not None)
     return list(filter(matches, events))

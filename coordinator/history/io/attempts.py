@@ -66,7 +66,7 @@ async def load_prefix(store: Store, prefix: str) -> list[Row]:
         return await _read_all(store, ATTEMPTS)
     stored = (await store.get(SUMMARY)).value
     if stored is None:
-        # A store of version 0.1.0. The row of its VM refers to an attempt until that is closed.
+        # No leader has built it yet. A VM's row refers to an attempt until that is closed.
         vms = [row.value or {} for row in await _read_all(store, "vm/")]
         older = {vm["attempt"] for vm in vms if vm.get("attempt") is not None}
     else:
@@ -85,7 +85,7 @@ async def _read_all(store: Store, prefix: str, after_key: str = "") -> list[Row]
 async def _unclosed_or_latest(store: Store, after: AttemptId, end: int) -> set[AttemptId]:
     """Return the attempts above `after` and up to `end` that are unclosed, or a VM's latest.
 
-    There are none unless the summary has fallen behind, as it does while an older version leads.
+    There are none unless the summary has fallen behind.
     """
     unclosed, latest = set[AttemptId](), dict[str, AttemptId]()
     if after >= end:

@@ -33,6 +33,14 @@ from coordinator.store.io.etcd_gateway import (
     from_base64,
     to_base64,
 )
+from coordinator.store.upgrade import (
+    STORE_VERSION,
+    UPGRADED_PREFIXES,
+    VERSION_KEY,
+    check_version,
+    parse_version,
+    upgrade_row,
+)
 from protocol.errors import Refused, StoreError, StoreIndefinite
 from protocol.io import timeouts
 from protocol.version import UPGRADE_STEPS, VERSION, describe_other_release
@@ -53,6 +61,7 @@ INSTANCE_ID = "life"
 """The name of a coordinator's id, both as a file in its state folder and as a field of its key."""
 
 PREFIX_BYTES_MAX = 128
+UPGRADE_PAGE_ROWS = 500
 
 
 def default_prefix(lab: str) -> str:
@@ -158,8 +167,9 @@ class EtcdStore:
 
         Raises Refused if either belongs to someone else, or if another release is running.
         `incarnation` distinguishes coordinators with the same name, which detects two clusters
-        that are named alike.
+        that are named alike. Raises NewerStore if the rows have a newer version.
         """
+        await self.read_version()
         owner = await self._get_or_create(OWNER_KEY, {"lab": lab})
         if owner == RESTORE_OWNER:
             raise Refused("the database is only partly restored: repeat hvlab hosts restore")
@@ -181,6 +191,47 @@ class EtcdStore:
         if owner["lab"] == lab:
             marked = self._write_op(OWNER_KEY, store.pack({"lab": lab + OWNER_SUFFIX}))
             await self._gateway.write("kv/txn", {"success": [marked]})
+
+    async def read_version(self) -> Row:
+        """Return the version row. Raises NewerStore if this release cannot read the other rows."""
+        row = await self.get(VERSION_KEY)
+        check_version(parse_version(row), f"under the etcd prefix {self._root[:-1]!r}")
+        return row
+
+    async def upgrade(self) -> None:
+        """Upgrade the rows of an earlier version. Call it after `claim`, and before any read.
+
+        The version is written last, so the next start repeats an interrupted upgrade. Several
+        coordinators may upgrade at once, and one that loses a race starts again.
+        """
+        while parse_version(version := await self.read_version()) < STORE_VERSION:
+            if await self._upgrade_rows(version):
+                await self._replace(version, {"version": STORE_VERSION}, version)
+
+    async def _upgrade_rows(self, version: Row) -> bool:
+        """Return False if another coordinator has interfered."""
+        for prefix in UPGRADED_PREFIXES:
+            after_key = ""
+            while page := await self.range(prefix, after_key, UPGRADE_PAGE_ROWS):
+                for row in page:
+                    assert row.value is not None, "a range has no deleted rows"
+                    upgraded = upgrade_row(row.key, row.value)
+                    if upgraded != row.value and not await self._replace(row, upgraded, version):
+                        return False
+                after_key = page[-1].key
+        return True
+
+    async def _replace(self, row: Row, value: store.Value, version: Row) -> bool:
+        """Write `value` if the row and the version are unchanged, and return whether they were.
+
+        Once the version is written, a leader may run, and its rows must not change under it.
+        """
+        body = {
+            "compare": [self._compare_revision(seen.key, seen.revision) for seen in (row, version)],
+            "success": [self._write_op(row.key, store.pack(value))],
+        }
+        response = await self._gateway.write("kv/txn", body)
+        return bool(response.get("succeeded"))
 
     async def _check_releases(self, own_name: str) -> None:
         """Raise Refused while a coordinator of another release runs.

@@ -28,7 +28,11 @@ WRITE_TIMEOUT_S = 30.0
 
 
 async def read_rows(store: EtcdStore) -> list[Row]:
-    """Return the database at one revision, without the keys of the coordinators' processes."""
+    """Return the database at one revision, without the keys of the coordinators' processes.
+
+    Raises NewerStore.
+    """
+    await store.read_version()
     revision = await store.revision()
     rows: list[Row] = []
     after_key = ""
@@ -53,11 +57,12 @@ async def backup(store: EtcdStore, to: Path) -> StoreInfo:
 
 
 async def replace_rows(store: EtcdStore, rows: Sequence[Row]) -> None:
-    """Replace all rows. Raises ClusterError, and Refused if a coordinator is elected.
+    """Replace all rows. Raises ClusterError, also under a leader or for a newer version.
 
     That takes many transactions. Until the last, the prefix has an owner that no coordinator
     accepts, so none starts on a part of the rows.
     """
+    await store.read_version()
     terms = [row for row in (*rows, await store.get(TERM_KEY)) if row.key == TERM_KEY]
     newest_term = max(terms, key=parse_term)  # a term is never granted twice
     await _write(store, [_put(store, Row(OWNER_KEY, RESTORE_OWNER, 0))])

@@ -32,10 +32,10 @@ from coordinator.store.interface import (
 from coordinator.store.io.sqlite_check import (
     APPLICATION_ID,
     REMEDY,
-    SCHEMA,
     check_at_startup,
     check_format,
 )
+from coordinator.store.upgrade import STORE_VERSION, UPGRADED_PREFIXES, upgrade_row
 from protocol.errors import StoreError, StoreIndefinite
 from protocol.io.threads import WorkThread
 
@@ -63,7 +63,7 @@ SCHEMA_STATEMENTS = (
     "CREATE TABLE forgotten (revision INTEGER NOT NULL)",
     "INSERT INTO forgotten VALUES (0)",
     f"PRAGMA application_id = {APPLICATION_ID}",
-    f"PRAGMA user_version = {SCHEMA}",
+    f"PRAGMA user_version = {STORE_VERSION}",
 )
 
 
@@ -170,13 +170,14 @@ class _File:
         self._tombstone_revisions = TOMBSTONE_REVISIONS
 
     def prepare(self, tombstone_revisions: int) -> None:
-        """Create the schema in a new file, and compact old tombstones."""
+        """Create the schema in a new file or upgrade an old one, and compact old tombstones."""
         check_at_startup(self._path)
         self._tombstone_revisions = tombstone_revisions
         with self._transaction(()) as db:
             if db.execute("PRAGMA application_id").fetchone() != (APPLICATION_ID,):
                 for statement in SCHEMA_STATEMENTS:
                     db.execute(statement)
+            upgrade_store(db)
             self._compact_tombstones(db)
         _preallocate_wal(self._path)
         _sync_folder(self._path.parent)
@@ -294,6 +295,27 @@ class _File:
                     f"the disk of the store {self._path} is full: free space on it"
                 ) from exc
             raise StoreError(f"the store {self._path} failed: {exc}") from exc
+
+
+def upgrade_store(db: sqlite3.Connection) -> None:
+    """Upgrade the rows of an earlier version, within the caller's transaction.
+
+    They keep their revisions, by which a store is compared with backups and the witness's copy.
+    """
+    if db.execute("PRAGMA user_version").fetchone() == (STORE_VERSION,):
+        return
+    query = "SELECT key, value FROM rows WHERE key >= ? AND key < ? AND value IS NOT NULL"
+    changes = []
+    for prefix in UPGRADED_PREFIXES:
+        for key, content in db.execute(query, (prefix, store.prefix_end(prefix))):
+            try:
+                value = store.unpack(content)
+            except (ValueError, TypeError):
+                continue  # damage is reported when the row is read
+            if (upgraded := upgrade_row(key, value)) != value:
+                changes.append((store.pack(upgraded), key))
+    db.executemany("UPDATE rows SET value = ? WHERE key = ?", changes)
+    db.execute(f"PRAGMA user_version = {STORE_VERSION}")
 
 
 def _is_full(error: sqlite3.Error) -> bool:

@@ -21,10 +21,10 @@ from coordinator.store.io.sqlite import SCHEMA_STATEMENTS, STORE, lock_store
 from coordinator.store.io.sqlite_check import (
     FILE_SUFFIXES,
     DamagedStore,
-    NewerStore,
     StoreInfo,
     check_store,
 )
+from coordinator.store.upgrade import VERSION_KEY, NewerStore, parse_version
 from protocol.errors import ClusterError, Refused, StoreError
 
 READ_ATTEMPTS = 100
@@ -51,19 +51,25 @@ def backup(state_dir: Path, to: Path) -> StoreInfo:
 
 
 def write_backup(rows: Iterable[Row], to: Path) -> StoreInfo:
-    """Write the rows of another kind of store to the new backup `to`."""
+    """Write the rows of etcd to the new backup `to`, which gets their version."""
+    by_key = {row.key: row for row in rows}
+    version = parse_version(by_key.pop(VERSION_KEY, Row(VERSION_KEY, None, 0)))
     with _new_backup(to) as temp_path:
         _write(temp_path, b"")
         with closing(sqlite3.connect(temp_path)) as db, db:
             for statement in SCHEMA_STATEMENTS:
                 db.execute(statement)
-            values = ((row.key, row.revision, pack(row.value or {})) for row in rows)
+            db.execute(f"PRAGMA user_version = {version}")
+            values = ((row.key, row.revision, pack(row.value or {})) for row in by_key.values())
             db.executemany("INSERT INTO rows VALUES (?, ?, ?)", values)
         return _check_backup(temp_path)
 
 
 def read_backup(source: Path) -> tuple[StoreInfo, list[Row]]:
-    """Return the summary of a backup, and its rows as a restore must store them."""
+    """Return the summary of a backup, and its rows as a restore must store them.
+
+    They have no version row, so the first coordinator that starts on them upgrades them.
+    """
     info = _check_backup(source)
     with tempfile.TemporaryDirectory(prefix="hvlab-store-") as folder:
         copy = Path(folder) / STORE

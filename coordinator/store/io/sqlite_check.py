@@ -15,10 +15,10 @@ from pathlib import Path
 from coordinator.store import interface as store
 from coordinator.store.interface import TERM_KEY
 from coordinator.store.rows import ATTEMPTS, CLUSTER, EVENTS
+from coordinator.store.upgrade import check_version
 from protocol.errors import StoreError
 
 APPLICATION_ID = 0x68766C62  # "hvlb"
-SCHEMA = 1
 FILE_SUFFIXES = ("", "-wal")
 """Suffixes of the files that make up a store. The WAL index is rebuilt from the WAL."""
 
@@ -36,10 +36,6 @@ class DamagedStore(StoreError):
     def __init__(self, problem: str) -> None:
         super().__init__(f"{problem}: {REMEDY}")
         self.problem = problem
-
-
-class NewerStore(StoreError):
-    """The store was written in a newer format than this program reads."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -134,8 +130,4 @@ def check_format(db: sqlite3.Connection, path: Path) -> None:
     (tables,) = db.execute("SELECT count(*) FROM sqlite_master").fetchone()
     if application_id != APPLICATION_ID and (application_id, tables) != (0, 0):
         raise StoreError(f"{path} is another program's database: use a new file")
-    if schema_version > SCHEMA:
-        raise NewerStore(
-            f"the store {path} has schema version {schema_version}, but this version supports up "
-            f"to {SCHEMA}: use the version that wrote it, or a newer one"
-        )
+    check_version(schema_version, str(path))

@@ -5,7 +5,6 @@ from dataclasses import replace
 import pytest
 
 from coordinator.eventlog import entries
-from coordinator.eventlog.corrections import CORRECTED_IDS
 from coordinator.eventlog.io.log_query import LogFilter, read_after
 from coordinator.membership.forming import JoinNode
 from coordinator.membership.pauses import FailbackMode, PauseNode, ResumeNode
@@ -13,6 +12,7 @@ from coordinator.migration.migrate_request import MigrateVm
 from coordinator.resources.control import SetResource
 from coordinator.store.interface import Put, Txn
 from coordinator.store.rows import event_key
+from coordinator.store.upgrade import CORRECTED_IDS, upgrade_row
 from coordinator.vms.lifecycle import DeleteVm
 from lab.verify.simulation.store import MemoryStore
 from protocol.names import Verify
@@ -131,7 +131,8 @@ async def test_stored_events_are_read_and_filtered_under_todays_ids():
     stored += [(1125, "info"), (20417, "warning")]
     sample = entries.network_up("csv")
     rows = [replace(sample, id=id, level=level).data(0.0, 1) for id, level in stored]
-    puts = tuple(Put(event_key(index), row) for index, row in enumerate(rows, start=1))
+    keyed = {event_key(index): row for index, row in enumerate(rows, start=1)}
+    puts = tuple(Put(key, upgrade_row(key, row)) for key, row in keyed.items())
     store = MemoryStore()
     store.apply(Txn(store.take_term(1, "earlier"), puts=puts))
 

@@ -4,6 +4,7 @@ import pytest
 
 from coordinator.migration.records import failure_hresult
 from coordinator.store.rows import AttemptRow, attempt_key
+from coordinator.store.upgrade import upgrade_row
 from protocol.failure_causes import NO_MIGRATION_NETWORK
 from protocol.messages import AttemptAbandoned
 from protocol.names import Step
@@ -38,8 +39,8 @@ def test_cause_decides_hresult_and_event(reason, cause, hresult):
     assert (21126 in world.events()) == (hresult == NO_NETWORK)
 
 
-def test_released_record_gets_its_cause_when_read():
+def test_released_record_gets_its_cause_when_upgraded():
     stored = dict(after_failure(RELEASED_REASON, "").row(attempt_key(1)))
-    del stored["cause"]
+    assert "cause" not in stored
 
-    assert AttemptRow.read(stored).cause == NO_MIGRATION_NETWORK
+    assert AttemptRow.read(upgrade_row(attempt_key(1), stored)).cause == NO_MIGRATION_NETWORK

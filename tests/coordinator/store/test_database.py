@@ -14,6 +14,7 @@ from coordinator.membership.evicting import EvictNode
 from coordinator.quorum.reconfigure import SetWeight
 from coordinator.store import database
 from coordinator.store.database import InvalidDatabase, deserialize, export_rows
+from coordinator.store.dropped_members import DropCause
 from coordinator.vms.lifecycle import DeleteVm
 from protocol.names import Term, VmName
 from tests.coordinator.builders import MOVE, C
@@ -63,7 +64,7 @@ def test_database_copy_round_trips() -> None:
         (b"no zlib", "cannot be decoded"),
         (CONTENT[:-5], "truncated"),
         (zlib.compress(b"\xc1"), "cannot be decoded"),
-        (remade([], format_=2), "has format 2"),
+        (remade([], format_=99), "has format 99"),
         (remade([]), "no cluster"),
         (remade([["vm/x"]]), "cannot be decoded"),
         (remade([[1, {}]]), "string key"),
@@ -126,3 +127,12 @@ def test_copy_reflects_deletions_and_evictions() -> None:
     assert "vm/gone" not in rows
     snapshot = deserialize(DatabaseEncoder().encode(world.core._context.state.cache), Term(3), 9)
     assert export_rows(snapshot.cache) == rows
+
+
+def test_copy_of_version_1_is_upgraded() -> None:
+    rows = export_rows(BOOK)
+    rows["view"] = rows["view"] | {"dropped": [["c", "c-1", "it is quarantined"]]}
+
+    view = deserialize(remade(sorted(rows.items()), format_=1), Term(1), 1).cache.view
+
+    assert view.dropped[0].cause is DropCause.QUARANTINED

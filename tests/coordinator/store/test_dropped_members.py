@@ -4,6 +4,7 @@ import pytest
 
 from coordinator.store.dropped_members import DropCause, DroppedMember
 from coordinator.store.rows import ViewRow
+from coordinator.store.upgrade import upgrade_row
 from protocol.names import View, VoteConfig
 
 VIEW = View(2, (), VoteConfig(1, (("a", 1),)))
@@ -28,4 +29,4 @@ def test_cause_does_not_depend_on_the_wording(cause):
 def test_released_row_gets_the_cause_of_its_sentence(reason, cause):
     stored = ViewRow(VIEW, None, 1).data() | {"dropped": [["a", "a-1", reason]]}
 
-    assert ViewRow.read(stored).dropped[0].cause is cause
+    assert ViewRow.read(upgrade_row("view", stored)).dropped[0].cause is cause

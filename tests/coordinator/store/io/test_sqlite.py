@@ -23,7 +23,8 @@ from coordinator.store.interface import (
     Txn,
 )
 from coordinator.store.io.sqlite import SqliteStore
-from coordinator.store.io.sqlite_check import APPLICATION_ID, SCHEMA
+from coordinator.store.io.sqlite_check import APPLICATION_ID
+from coordinator.store.upgrade import STORE_VERSION
 from protocol.errors import StoreError
 from tests.support.coordinator.store_sqlite import files_no_larger_than
 
@@ -93,8 +94,8 @@ async def test_locked_store_error_names_holder_pid(tmp_path: Path) -> None:
     ("script", "fragment"),
     [
         (
-            f"PRAGMA application_id = {APPLICATION_ID}; PRAGMA user_version = {SCHEMA + 1}",
-            f"schema version {SCHEMA + 1}, but this version supports up to {SCHEMA}",
+            f"PRAGMA application_id = {APPLICATION_ID}; PRAGMA user_version = {STORE_VERSION + 1}",
+            f"schema version {STORE_VERSION + 1}, but this version supports up to {STORE_VERSION}",
         ),
         ("CREATE TABLE songs (name)", "another program's database"),
         ("PRAGMA application_id = 7", "another program's database"),

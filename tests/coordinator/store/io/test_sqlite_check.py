@@ -9,7 +9,8 @@ import pytest
 
 from coordinator.store.interface import Put, Txn
 from coordinator.store.io.sqlite import SqliteStore
-from coordinator.store.io.sqlite_check import SCHEMA, check_store
+from coordinator.store.io.sqlite_check import check_store
+from coordinator.store.upgrade import STORE_VERSION
 from protocol.errors import StoreError
 
 
@@ -104,12 +105,12 @@ async def test_refusing_newer_schema_leaves_wal_untouched(tmp_path: Path) -> Non
     with closing(sqlite3.connect(tmp_path / "live")) as db:
         db.execute("PRAGMA journal_mode = WAL")
         db.executescript(
-            f"PRAGMA application_id = {0x68766C62}; PRAGMA user_version = {SCHEMA + 1};"
+            f"PRAGMA application_id = {0x68766C62}; PRAGMA user_version = {STORE_VERSION + 1};"
             "CREATE TABLE rows (key)"
         )
         copy(tmp_path / "live", path)
     before = files(path)
-    with pytest.raises(StoreError, match=f"schema version {SCHEMA + 1}"):
+    with pytest.raises(StoreError, match=f"schema version {STORE_VERSION + 1}"):
         await SqliteStore.open(path)
     assert files(path) == before
 
