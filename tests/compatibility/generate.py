@@ -1,4 +1,4 @@
-"""Write the newest release's `pinned/` and `files.tar.xz`. See README.md for how to run it."""
+"""Write the newest release's `files.tar.xz` and `pinned/`, and `interface.txt`. See README.md."""
 
 import io
 import json
@@ -9,6 +9,12 @@ import tarfile
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+from tests.compatibility.interface import (
+    SNAPSHOT,
+    documented_words,
+    format_snapshot,
+    select_documented,
+)
 from tests.compatibility.live.batch import batch
 from tests.compatibility.live.edited_lab import write_edited_lab
 from tests.compatibility.live.modules import WITH_HELP, help_lines
@@ -31,7 +37,7 @@ from tests.compatibility.live.samples import (
     write_vm_lab,
 )
 from tests.compatibility.live.tours import NETWORKS, TOURS, up
-from tests.compatibility.pins import NEWEST, RELEASES, added_by, pinned_path
+from tests.compatibility.pins import NEWEST, RELEASES, ROOT, STORED_SURFACES, added_by, pinned_path
 from tests.compatibility.surfaces import SURFACES
 
 WORK = Path("/tmp/hvlab-fixtures/work")
@@ -46,9 +52,6 @@ UNSTABLE = re.compile(
 )
 """Keys that depend on timing or name a VM, and flags that only an example mentions."""
 
-NOT_PUBLIC = ("cmdlets", "migration-states")
-"""Surfaces whose newer lines are not hvlab's public names: PowerShell's own, and class names."""
-
 WITNESS_LAB = f"""\
 name: witness
 {NETWORKS}\
@@ -57,12 +60,12 @@ quorum: {{witness: {{disk: quorum1}}}}
 """
 
 
-def write(name, lines):
+def pin_stored(name, lines):
     """Pin the lines that no earlier release has."""
     new = set(lines).difference(
         *(added_by(name, release) for release in RELEASES if release != NEWEST)
     )
-    if text := "".join(f"{line}\n" for line in sorted(new) if not UNSTABLE.search(line)):
+    if text := "".join(f"{line}\n" for line in sorted(new)):
         path = pinned_path(name, NEWEST)
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(text, encoding="utf-8")
@@ -89,7 +92,7 @@ def copy_lab_folder(lab, copy):
 
 
 def run_tour(name):
-    """Run a tour twice: copy the first lab, and pin the lines that both runs have seen."""
+    """Run a tour twice: copy the first lab, and return the lines that both runs have seen."""
     tour, finish = TOURS[name]
     first, second = WORK / name, WORK / f"{name}-again"
     first.mkdir()
@@ -109,9 +112,9 @@ def run_tour(name):
         tour(cli, second)
         unstable = seen_first ^ cli.seen
         finish(cli)
-    write(f"live-{name}", cli.seen - unstable)
     for line in sorted(unstable):
         print("depends on timing, not pinned:", line)
+    return cli.seen - unstable
 
 
 def copy_witness_folder():
@@ -234,19 +237,34 @@ def pack_files():
                 archive.addfile(member, io.BytesIO(path.read_bytes()))
 
 
-def pin_static():
-    for name, lines in SURFACES.items():
-        if name not in NOT_PUBLIC:
-            write(name, lines())
-    write("modules", (line for command in WITH_HELP for line in help_lines(command, WORK)))
+def read_surfaces():
+    """Return the facts of each surface that needs no lab."""
+    surfaces = {name: set(lines()) for name, lines in SURFACES.items()}
+    surfaces["modules"] = {line for command in WITH_HELP for line in help_lines(command, WORK)}
+    # PowerShell's own are not ours to keep, and `powershell` has those of the other modules.
+    surfaces["cmdlets"] = {name for name in surfaces["cmdlets"] if "-Cluster" in name}
+    return surfaces
+
+
+def pin(surfaces):
+    for name in STORED_SURFACES:
+        pin_stored(name, surfaces[name])
+    stable = {
+        name: {fact for fact in facts if not UNSTABLE.search(fact)}
+        for name, facts in surfaces.items()
+        if name not in STORED_SURFACES
+    }
+    selected = select_documented(stable, documented_words(ROOT))
+    SNAPSHOT.write_text(format_snapshot(selected), encoding="utf-8")
 
 
 if __name__ == "__main__":
     FILES.mkdir(parents=True)
     with ThreadPoolExecutor(3) as pool:
         tours = pool.map(run_tour, TOURS)
-        pin_static()
-        list(tours)
+        surfaces = read_surfaces()
+        surfaces |= {f"live-{name}": seen for name, seen in zip(TOURS, tours, strict=True)}
+    pin(surfaces)
     copy_witness_folder()
     if "--linux" in sys.argv:
         copy_vm_lab()

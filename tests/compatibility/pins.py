@@ -1,9 +1,11 @@
-"""Compare what hvlab offers now with the lines that are pinned for each release."""
+"""The files that each release has written, and the comparison with what is pinned."""
 
 import functools
 import tarfile
 from collections.abc import Iterable, Iterator
 from pathlib import Path
+
+from tests.compatibility.interface import documented
 
 HERE = Path(__file__).parent
 ROOT = HERE.parent.parent
@@ -19,7 +21,7 @@ RELEASES = {
     "50d5ecb5": HERE / "50d5ecb5",
     "2b6b616a": HERE / "2b6b616a",
 }
-"""The folder of each released commit, oldest first. It has `pinned/` and `files.tar.xz`."""
+"""The folder of each released commit, oldest first. It has `files.tar.xz`, and any `pinned/`."""
 
 OLDEST, *_, NEWEST = RELEASES
 SINCE_0_2 = tuple(RELEASES)[2:]
@@ -37,21 +39,8 @@ SINCE_0_8 = tuple(RELEASES)[8:]
 SINCE_0_9 = tuple(RELEASES)[9:]
 """The releases that also store a lab with a renamed VM and faults inside a Linux guest."""
 
-CORRECTED = {
-    "event-ids": {
-        "1125 warning": "1126 warning",
-        "1126 info": "1125 info",
-        "1131 info": "1128 info",
-        "20417 info": "20413 info",
-    },
-    "live-without-san": {
-        # An unchanged `up` succeeds. One that the running lab cannot follow keeps these codes.
-        "up topology.yaml: exits with 1 and lab-running": (
-            "up topology.yaml --strict: exits with 1 and lab-running"
-        ),
-    },
-}
-"""Pinned lines that were wrong results, and what is required instead. The changelog lists each."""
+STORED_SURFACES = ("collected-cluster", "record-lines", "topology")
+"""The syntax of files that users keep. It is pinned for every release, documented or not."""
 
 
 def pinned_path(name: str, release: str) -> Path:
@@ -65,18 +54,18 @@ def added_by(name: str, release: str) -> list[str]:
 
 
 def pinned(name: str) -> list[str]:
-    """Return the lines of all releases."""
+    """Return the facts that a surface must keep."""
+    if name not in STORED_SURFACES:
+        return sorted(documented(name))
     lines = [line for release in RELEASES for line in added_by(name, release)]
     assert lines, f"no release has lines in pinned/{name}.txt"
-    return [CORRECTED.get(name, {}).get(line, line) for line in lines]
+    return lines
 
 
 def assert_kept(before: Iterable[str], now: Iterable[str]) -> None:
     """Fail if a line of `before` is missing from `now`. New lines are fine."""
     missing = sorted(set(before) - set(now))
-    assert not missing, "removed or renamed; keep these, at least as aliases:\n" + "\n".join(
-        missing
-    )
+    assert not missing, "removed or renamed:\n" + "\n".join(missing)
 
 
 def key_paths(data: object, path: str = "") -> Iterator[str]:

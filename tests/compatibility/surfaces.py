@@ -1,6 +1,7 @@
 """Describe each public surface as lines of text, one fact a line and no prose.
 
-`SURFACES` maps the name of a file in `pinned/` to the function that produces its lines.
+`SURFACES` maps the name of a section of `interface.txt`, or of a file in `pinned/`, to the
+function that produces its lines.
 """
 
 import ast
@@ -19,8 +20,6 @@ import agent.policies
 import coordinator
 import hvlab
 import hvlab.plugin
-from agent.storage.csv.owner import FENCED, NO_LEASE, NOT_OWNER, NOT_REDIRECTED
-from agent.storage.errors import error_from_code
 from cli.commands.csv import NotAdded
 from cli.docker_commands import NeedsEngine
 from cli.errors import (
@@ -111,11 +110,6 @@ CLI_ERRORS = (
     ContainerStopped,
     Unsupported,
 )
-CSV_ERRORS = (
-    "BadName BadRange BatchFull Damaged Deposed DiskTooSmall FileExists FileInUse FolderNotEmpty "
-    "ForeignContent MediumError NoSuchFile NoSuchGrant NotMountable StaleEpoch VolumeError "
-    "VolumeFull VolumeReadOnly WrongKind NoSpace BadParent"
-)
 LEVELS = ("info", "warning", "error", "critical")
 
 
@@ -159,12 +153,6 @@ def cli_errors():
         yield f"{error_json(error)['error']['code']} exits with {kind.exit_code}"
 
 
-def csv_errors():
-    """The volume owner sends an error's class name, and the client looks the class up by it."""
-    yield from (type(error_from_code(name, "text")).__name__ for name in CSV_ERRORS.split())
-    yield from (NOT_OWNER, NOT_REDIRECTED, NO_LEASE, FENCED)
-
-
 @functools.cache
 def _coordinator_literals():
     """The string literals of the coordinator's source, and the literal arguments of its calls."""
@@ -193,7 +181,6 @@ def _literal(node):
 def api_errors():
     """`tests/protocol/test_error_codes.py` shows that the source uses all that is declared."""
     for code in ErrorCode:
-        yield code.value
         yield f"{code} has status {code.status}"
     for code, status in OTHER_STATUSES.items():
         yield f"{code} has status {status}"
@@ -397,7 +384,6 @@ SURFACES = {
     "cmdlets": cmdlets,
     "collected-cluster": collected_cluster,
     "commands": commands,
-    "csv-errors": csv_errors,
     "event-ids": event_ids,
     "experiments": experiments,
     "inventory": inventory,

@@ -5,7 +5,13 @@ from typing import Annotated
 import pytest
 import typer
 
-from tests.compatibility.pins import assert_kept, key_paths, leaves
+from tests.compatibility.interface import (
+    SNAPSHOT,
+    format_snapshot,
+    parse_snapshot,
+    select_documented,
+)
+from tests.compatibility.pins import HERE, assert_kept, key_paths, leaves
 from tests.compatibility.surfaces import command_lines, schema_lines
 
 VM = {"name": "a", "disks": [{"path": "p"}]}
@@ -50,3 +56,31 @@ def test_enum_may_grow_but_not_shrink():
     assert_kept(small, large)
     with pytest.raises(AssertionError, match='Mode = "b"'):
         assert_kept(large, small)
+
+
+def test_only_documented_names_are_selected():
+    offered = {"commands": {"hvlab up --name is optional", "hvlab up --hidden is optional"}}
+
+    selected = select_documented(offered, {"hvlab", "up", "--name"})
+
+    assert selected == {"commands": {"hvlab up --name is optional"}}
+
+
+def test_json_key_is_selected_once_for_a_group_of_commands():
+    offered = {"live-a": {"vm create: .name", "vm create: .job"}, "live-b": {"vm show: .name"}}
+
+    selected = select_documented(offered, {"vm", "create", "show", "name", "job"})
+
+    assert selected == {"live-a": {"vm create: .job"}, "live-b": {"vm show: .name"}}
+
+
+def test_snapshot_is_written_as_it_is_read():
+    text = SNAPSHOT.read_text(encoding="utf-8")
+
+    assert format_snapshot(parse_snapshot(text)) == text
+
+
+def test_pinned_text_stays_small():
+    texts = (path.read_text(encoding="utf-8") for path in HERE.rglob("*.txt"))
+
+    assert sum(text.count("\n") for text in texts) <= 6000

@@ -607,7 +607,7 @@ def faults(cli, folder):
 
 def finish_faults(cli):
     cli.run("fault heal --all", "fault heal --all")
-    cli.run("down")
+    cli.run("down --yes")
 
 
 def finish_windows_2022(cli):
@@ -622,18 +622,19 @@ def finish_windows_2022(cli):
     )
     for line in ("checkpoint apply tree nothing", "affinity delete x", "group-set delete x"):
         cli.fails(line)
-    cli.run("down")
+    cli.run("down --yes")
 
 
 def finish_with_san(cli):
     run_all(cli, "quorum set NodeMajority\ncluster stop\ncluster start")
     cli.run("down --keep", "down --keep")
     cli.run("up --name san --winrm", "up --winrm")
-    run_all(cli, "inventory\ndown")
+    run_all(cli, "inventory\ndown --yes")
 
 
 def finish_without_san(cli):
-    run_all(cli, "cluster set SameSubnetThreshold=11\nfault kill node3\nfault restart node3\ndown")
+    run_all(cli, "cluster set SameSubnetThreshold=11\nfault kill node3\nfault restart node3")
+    cli.run("down --yes")
 
 
 TOURS = {
@@ -644,7 +645,7 @@ TOURS = {
     "2022": (windows_2022, finish_windows_2022),
     "imported": (imported, lambda cli: None),
     "rehearsal": (rehearsal, lambda cli: None),
-    "strict": (strict, lambda cli: cli.run("down")),
+    "strict": (strict, lambda cli: cli.run("down --yes")),
     "faults": (faults, finish_faults),
 }
 """Each tour with its last steps. The stored files were copied between the two."""

@@ -1,15 +1,13 @@
 """The module against canned answers: its surface, its request counts, and rare failures."""
 
-from pathlib import Path
-
 import pytest
 
 from tests.cli.fake_api import FakeApi, error, serving
+from tests.compatibility.interface import documented
 from tests.support.pwsh import PowerShell, needs_pwsh
 
 pytestmark = [needs_pwsh, pytest.mark.live]
 
-PINNED = Path(__file__).parents[3] / "compatibility/pinned/cmdlets.txt"
 CLUSTER = {"name": "C1", "guid": "c1", "personality": "2008r2", "nodes": []}
 ATTEMPT = {"vm": "vm0", "source": "node1", "target": "node2", "outcome": None, "ended_at": None}
 
@@ -60,7 +58,7 @@ def test_manifest_exports_every_cmdlet_and_all_that_were_released(ps):
             % { "$($_.VerbName)-$($_.NounName)" }""")
 
     assert exported == set(defined)
-    assert exported >= {name for name in PINNED.read_text().split() if "-Cluster" in name}
+    assert exported >= {name for name in documented("cmdlets") if "-Cluster" in name}
 
 
 def test_every_cmdlet_has_help_and_every_change_has_what_if(ps):
