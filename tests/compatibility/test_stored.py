@@ -169,6 +169,14 @@ def test_rows_of_steps_power_offs_and_overlapping_rounds_are_read(release, relea
     check_rows(store, "renamed", set(VMS_RENAMED), {"disk", "vhd"})
 
 
+def test_rows_of_version_2_are_read(tmp_path):
+    backup = unpack_files(tmp_path, "backup.sqlite", release="6ce80739") / "backup.sqlite"
+
+    with closing(sqlite3.connect(backup)) as connection:
+        assert connection.execute("PRAGMA user_version").fetchone() == (2,)
+    check_rows(backup, "upgraded", {"web"}, set())
+
+
 def check_rows(path, cluster, vms, kinds, common=COMMON_ROWS):
     assert check_store(path).cluster == cluster
     rows = stored_rows(path)
