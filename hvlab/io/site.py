@@ -98,9 +98,14 @@ def compose_token(api: str) -> str:
     """
     if urlsplit(api).hostname not in ("127.0.0.1", "localhost"):
         return ""
-    script = 'echo "${HVLAB_TOKEN:-$(cat "$HVLAB_TOKEN_FILE")}"'
+    # Not every image has a shell.
+    program = (
+        "from os import environ; "
+        "print(environ.get('HVLAB_TOKEN') or open(environ['HVLAB_TOKEN_FILE']).read())"
+    )
     for container in _publishers(api, "{{.ID}}"):
-        return "".join(_docker("exec", "--user=hvlab", container, "sh", "-c", script)).strip()
+        lines = _docker("exec", "--user=hvlab", container, "python", "-S", "-c", program)
+        return "".join(lines).strip()
     return ""
 
 
