@@ -4,7 +4,6 @@ import itertools
 
 import numpy as np
 import pytest
-from tests.compatibility.wire import samples
 
 from agent.guests import PAGE_WORDS, create_guest, working_set_pages
 from agent.guests.pacing import PacedGuest
@@ -22,6 +21,7 @@ from protocol.workload import (
     parse_workload,
     part_names,
 )
+from tests.support.protocol.samples import samples
 
 MIB = 1 << 20
 PARTS = ("service", "hotspot:rate=8MiB/s,set=2MiB", "ledger:rate=50/s,entry=4KiB")

@@ -72,7 +72,8 @@ async def test_target_that_cannot_persist_the_config_fails_before_any_page_is_se
 
 async def writing(cluster: Cluster, rate_bytes_per_s: float) -> Data | None:
     row = await cluster.vm("sql01")
-    return row if row["dirty_bytes_per_s"] >= rate_bytes_per_s else None
+    reported = row["dirty_bytes_per_s"]
+    return row if reported is not None and reported >= rate_bytes_per_s else None
 
 
 def descriptors(lab: LabRecord) -> list[int]:

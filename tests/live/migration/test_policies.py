@@ -35,7 +35,8 @@ async def works(cluster: Cluster, node: str) -> Data:
 
     async def look() -> Data | None:
         row = await cluster.vm("sql01")
-        busy = row["node"] == node and row["dirty_bytes_per_s"] >= FULL_BYTES_PER_S
+        reported = row["dirty_bytes_per_s"]
+        busy = row["node"] == node and reported is not None and reported >= FULL_BYTES_PER_S
         return row if busy else None
 
     return await until(f"the guest did not write as it should on {node}", look)

@@ -16,6 +16,7 @@ from lab.deploy.supervisor import start_lab, stop_lab
 from lab.deploy.worker_probe import pss_bytes
 from lab.process.home import Home
 from lab.process.procfs import descendants
+from protocol.auth.io.secret_file import create_secret_file
 from tests.live.cluster import live_cluster
 
 PSS_MAX_BYTES = 60 << 20
@@ -67,7 +68,10 @@ async def refused(*args: str) -> tuple[int | None, str]:
 
 def args(state: Path, **changed: str) -> list[str]:
     """Return valid agent arguments with some overridden."""
+    secret = state / "cluster.secret"
+    create_secret_file(secret)
     options = {
+        "secret-file": str(secret),
         "node": "node1",
         "state-dir": str(state),
         "network": f"management={HOST}",

@@ -21,7 +21,6 @@ nodes: {{node1: , node2: , node3: }}
 vms:
   web: {{memory: 9MiB, node: node1, workload: "ledger:rate=20/s", disk: {DISK_BYTES}, local: true}}
 """
-SLOW = {"rate": "1MB/s"}
 
 
 class Lab:
@@ -65,7 +64,8 @@ async def test_guest_keeps_every_write_through_moves_that_succeed_and_fail(tmp_p
         assert await lab.outcome(await lab.migrate("node2")) == "completed"
         await lab.check("node2")
 
-        attempt = await lab.migrate("node3", **SLOW)
+        await cluster.api.patch("/cluster/properties", {"MigrationRate": 1})  # in MB/s
+        attempt = await lab.migrate("node3")
         await lab.when(attempt, lambda row: row["live"] and row["live"].get("pages_sent"))
         await process_ops.kill(cluster.lab, "node3", agent_only=False)
         assert await lab.outcome(attempt) == "failed"

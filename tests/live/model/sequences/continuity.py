@@ -23,6 +23,7 @@ class Continuity:
     def __init__(self) -> None:
         self._counters: dict[tuple[str, str], float] = {}
         self._known: dict[str, set[str]] = {}
+        self._epochs: dict[str, int] = {}
 
     def forget(self, before: Read, names: Collection[str]) -> None:
         """Let these VMs and nodes start again. The figures of a volume are sums over the nodes."""
@@ -53,11 +54,15 @@ class Continuity:
                 known[row.guid] = {key for key, value in vars(row).items() if _is_known(value)}
                 lost = self._known.get(row.guid, set()) - known[row.guid] - NULL_MEANS_NONE[kind]
                 lost.discard("sent_bytes_per_s")  # 0 while paused, and else not modelled
+                lost.discard("memory_demand_bytes")  # 0 until it runs, and else not modelled
+                if kind == "VM" and row.epoch != self._epochs.get(row.guid):
+                    lost.discard("dirty_bytes_per_s")  # its new node has not reported yet
                 for key in sorted(lost):
                     text = f"{key} of {kind} {row.name} was known, and is {getattr(row, key, None)}"
                     yield f"{key} of a {kind} became unknown", text
         self._counters = counters
         self._known = known
+        self._epochs = {vm.guid: vm.epoch for vm in now.vms.values()}
 
 
 def _is_known(value: Any) -> bool:
