@@ -98,7 +98,7 @@ def compose_token(api: str) -> str:
     """
     if urlsplit(api).hostname not in ("127.0.0.1", "localhost"):
         return ""
-    # Not every image has a shell.
+    # Not every image has sh on its PATH.
     program = (
         "from os import environ; "
         "print(environ.get('HVLAB_TOKEN') or open(environ['HVLAB_TOKEN_FILE']).read())"
