@@ -61,8 +61,6 @@ def _setting_cells(kind: ClassSettings, has_weights: bool) -> dict[str, str]:
 
 
 def describe_classes(network: Row) -> str:
-    if "links" not in network:
-        return "unknown"
     classes = _links(network).classes
     if not classes:
         return "none"

@@ -36,8 +36,10 @@ def test_unreachable_coordinator_is_skipped(api: FakeApi) -> None:
 
 def test_leader_is_chosen_among_several_coordinators(api: FakeApi) -> None:
     with serving(FakeApi()) as leader:
-        api.respond("GET /status", (200, {"leader": "c2", "leader_api": f"{leader.url}/api/v1"}))
-        leader.respond("GET /status", (200, {"leader": "c2", "leader_api": None}))
+        api.respond(
+            "GET /status/summary", (200, {"leader": "c2", "leader_api": f"{leader.url}/api/v1"})
+        )
+        leader.respond("GET /status/summary", (200, {"leader": "c2", "leader_api": None}))
         leader.respond("GET /vms", (200, [VM]))
 
         assert call(f"{api.url},{leader.url}", "vm", "list", "--json").data == [VM]
@@ -58,7 +60,7 @@ def test_url_password_is_sent_to_the_server_and_hidden_in_errors() -> None:
 
 
 def test_another_server_is_not_taken_for_the_api(api: FakeApi) -> None:
-    api.answers["GET /status"] = [(404, "<html>")]
+    api.answers["GET /status/summary"] = [(404, "<html>")]
 
     assert call(api.url, "status").code == EXIT_NO_API
 
@@ -111,7 +113,7 @@ def test_refusal_is_final_because_the_coordinator_has_waited(api: FakeApi, code:
 def test_write_rejected_by_a_follower_is_sent_to_the_leader(api: FakeApi) -> None:
     with serving(FakeApi()) as leader:
         api.respond("POST /vms/sql01/start", (421, error("not-leader", "c2 leads, ask it.")))
-        api.respond("GET /status", (200, {"leader_api": f"{leader.url}/api/v1"}))
+        api.respond("GET /status/summary", (200, {"leader_api": f"{leader.url}/api/v1"}))
         api.respond("GET /vms/sql01", (200, VM))
         leader.respond("POST /vms/sql01/start", (202, {}))
 
@@ -121,7 +123,7 @@ def test_write_rejected_by_a_follower_is_sent_to_the_leader(api: FakeApi) -> Non
 
 def test_not_leader_error_is_shown_if_no_leader_address_is_known(api: FakeApi) -> None:
     api.respond("POST /vms/sql01/start", (421, error("not-leader", "c2 leads, ask it.")))
-    api.respond("GET /status", (200, {"leader_api": None}))
+    api.respond("GET /status/summary", (200, {"leader_api": None}))
 
     result = call(api.url, "vm", "start", "sql01")
 

@@ -48,7 +48,7 @@ def test_create_after_failed_validation_requires_force(api: FakeApi) -> None:
 
 def test_list_shows_validation_results_and_free_nodes(api: FakeApi) -> None:
     api.respond("GET /clusters", (200, [cluster("C1", FAILED_BEFORE), cluster()]))
-    api.respond("GET /status", (200, {"available": ["node9"]}))
+    api.respond("GET /status/summary", (200, {"available": ["node9"]}))
 
     result = call(api.url, "cluster", "list")
 
@@ -58,7 +58,7 @@ def test_list_shows_validation_results_and_free_nodes(api: FakeApi) -> None:
 def test_remove_requires_confirmation(api: FakeApi) -> None:
     api.respond("DELETE /clusters/C2/cluster", (200, {"cluster": "C2"}))
     api.respond("GET /clusters/C2/nodes", (200, [node(name="node3")]))
-    api.respond("GET /status", (200, {"available": []}), (200, {"available": ["node3"]}))
+    api.respond("GET /status/summary", (200, {"available": []}), (200, {"available": ["node3"]}))
 
     assert call(api.url, "cluster", "remove", "C2").code == EXIT_USAGE
     assert api.asked == []
@@ -76,7 +76,7 @@ def test_remove_releases_the_witness_and_disks_first(api: FakeApi) -> None:
         (200, {"cluster": "C1"}),
     )
     api.respond("GET /nodes", (200, []))
-    api.respond("GET /status", (200, {"cluster": "C1", "available": []}))
+    api.respond("GET /status/summary", (200, {"cluster": "C1", "available": []}))
     api.respond("GET /disks", (200, [{**disk, "volume": ""}]), (200, [{**gone, "volume": ""}]))
     api.respond("PUT /quorum", (200, {}))
     api.respond("DELETE /disks/6001", (409, error("disk-busy", "It moves.")))

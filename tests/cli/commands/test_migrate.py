@@ -77,6 +77,7 @@ def test_network_set_rate_limits_migrations(api: FakeApi) -> None:
     row = {
         **{"name": "csv", "state": "Up", "role": 1, "metric": 1000, "subnet": "10.0.0.0/24"},
         "migration_rate_bytes_per_s": 10**7,
+        "links": None,
     }
     api.respond("PATCH /networks/csv", (200, row))
 

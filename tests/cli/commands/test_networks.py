@@ -9,7 +9,7 @@ from tests.cli.invocation import call
 
 CSV: dict[str, Any] = {
     **{"name": "csv", "state": "Partitioned", "role": 1, "metric": 1000, "subnet": "127.3.0.0/16"},
-    **{"auto_metric": True, "gateway": False, "csv": True},
+    **{"auto_metric": True, "gateway": False, "csv": True, "links": None},
     "interfaces": [{"node": "node1", "address": "127.3.0.1", "state": "Unreachable"}],
 }
 ORDER: dict[str, Any] = {

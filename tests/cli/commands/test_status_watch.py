@@ -12,10 +12,12 @@ from tests.cli.invocation import call
 
 FIRST, SECOND = ({"cluster": None, "available": [node]} for node in ("node1", "node2"))
 OUTAGE = error("stopping", "The coordinator is stopping.")
+SMALL_CLUSTER = {"vms": {}, "nodes": [], "problems": []}
 
 
 @pytest.mark.parametrize("as_json", [False, True])
 def test_watch_prints_changes_survives_an_outage_and_ends_with_ctrl_c(api, as_json):
+    api.respond("GET /status/summary", (200, SMALL_CLUSTER))
     api.respond("GET /status", *[(200, FIRST)] * 3, *[(409, OUTAGE)] * 2, (200, SECOND))
     argv = [sys.executable, "-m", "cli", "status", "--interval", "50ms", "--api", api.url]
 
