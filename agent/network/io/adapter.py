@@ -348,7 +348,10 @@ class Adapter:
         self._ready.register(self._datagrams, select.EPOLLIN)
 
     def _restore(self, stored: SavedConnections) -> None:
-        """Recreate the connections, frozen. Those with queued data get larger buffers for now.
+        """Recreate the connections, frozen.
+
+        A connection with queued data gets larger buffers, so that the data fits. They return to
+        their normal size once the connection has resumed.
 
         A connection that the kernel rejects is dropped without affecting the others.
         """
