@@ -17,13 +17,13 @@ from cli.errors import CliError
 from cli.io.runner import run
 from lab.commands.replies import print_failure, print_reply
 from lab.common.errors import LabError
-from lab.containers.addressing import unsupported_links
 from lab.containers.compose_file import CONSOLE
-from lab.containers.docker import (
-    run_command,
-)
 from lab.containers.published import console_url
 from lab.containers.temporary_lab import TemporaryLab, provide_image
+from lab.net.compose.addressing import unsupported_links
+from lab.net.compose.docker import (
+    run_command,
+)
 from lab.net.fabric.layout import DEFAULT_PORTS
 from lab.process.interrupts import interrupt_on_termination, uninterrupted
 from lab.topology.topology import Topology, find_topology

@@ -9,7 +9,7 @@ import typer
 from cli.session import Json, examples
 from lab.commands.labs import LabName, enclosing_compose_project, find_lab, print_json
 from lab.common.errors import LabError
-from lab.containers.shared_folder import shared_lab
+from lab.deploy.shared_folder import shared_lab
 from lab.deploy.tokens import token_path
 from protocol.auth.io.secret_file import create_secret_file
 from protocol.tokens import TOKEN_FILE_VARIABLE, TOKEN_VARIABLE

@@ -25,8 +25,8 @@ from cli.session import Json, examples
 from hvlab._packaging.paths import child_environment
 from hvlab.io.http import ACCEPTS_ANY_RELEASE
 from lab.common.errors import LabError, NoSuchLab, TopologyChanged
-from lab.containers.shared_folder import shared_lab
 from lab.deploy.applied import not_applied
+from lab.deploy.shared_folder import shared_lab
 from lab.net.vmswitch.config import NAME as VM_SWITCH
 from lab.process.home import FAULT_LIST, WINRM_HOST, Home, LabRecord, find_record
 from lab.process.interrupts import cancel_on_signals

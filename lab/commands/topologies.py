@@ -121,8 +121,8 @@ def compose(
     ] = None,
 ) -> None:
     """Print a Docker Compose file that runs the topology in containers."""
-    from lab.containers.addressing import unsupported_links
     from lab.containers.complete_file import compose_text, private_file_warnings
+    from lab.net.compose.addressing import unsupported_links
     from lab.topology.topology import find_topology
 
     definition = find_topology(topology)

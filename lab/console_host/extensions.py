@@ -14,8 +14,8 @@ from console.model.panes import Note
 from lab.console_host.docker_faults import DockerFaults
 from lab.console_host.lab_faults import LabFaults
 from lab.console_host.vm_client import run_client
-from lab.containers.shared_folder import shared_lab
 from lab.deploy.applied import not_applied
+from lab.deploy.shared_folder import shared_lab
 from lab.deploy.traffic import read_traffic
 from lab.net.clients.serial_console import SerialConsole
 from lab.net.vmswitch.config import container_folder

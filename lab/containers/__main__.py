@@ -16,7 +16,8 @@ from cli.io import runner
 from lab.common.errors import LabError
 from lab.containers import image
 from lab.containers.demo import run_demo
-from lab.containers.docker import (
+from lab.containers.published import api_urls, console_url
+from lab.net.compose.docker import (
     IMAGE,
     PROJECT,
     ROOT,
@@ -24,7 +25,6 @@ from lab.containers.docker import (
     project_objects,
     remove,
 )
-from lab.containers.published import api_urls, console_url
 from lab.process.interrupts import TERMINATION_SIGNALS
 
 app = typer.Typer(no_args_is_help=True, add_completion=False, help=__doc__)

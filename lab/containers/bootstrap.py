@@ -13,10 +13,8 @@ from cli.io.client import Client
 from cli.settled import Part
 from lab.common.errors import LabError
 from lab.common.polling import Poll, until
-from lab.containers.addressing import STATE
 from lab.containers.edited_topology import WANTED, hold_back
 from lab.containers.old_volumes import describe_old_volumes, find_old_volumes
-from lab.containers.shared_folder import HOST_VOLUMES
 from lab.deploy.applied import Applied, read_applied, replace_topology, write_applied
 from lab.deploy.applying import Applier
 from lab.deploy.cluster_remedies import find_remedy
@@ -25,6 +23,8 @@ from lab.deploy.program_sources import find_changed_sources
 from lab.deploy.provisioning import Note, Provisioner, has_cluster
 from lab.deploy.san import lun_ids
 from lab.deploy.settling import read_lab_missing, until_settled
+from lab.deploy.shared_folder import HOST_VOLUMES
+from lab.net.compose.addressing import STATE
 from lab.topology.changes import Kind, compare, settings_of
 from lab.topology.topology import Topology, load_topology
 from protocol.naming import is_file_name

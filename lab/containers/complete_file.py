@@ -15,12 +15,7 @@ import yaml
 from cli.docker_commands import FOLDER_VARIABLE, HTTP_PORT, PROJECT_VARIABLE, PUBLISHED_VARIABLE
 from cli.io.compose_addresses import port_variable
 from lab.common.errors import LabError
-from lab.containers import guests, readiness, shared_folder
-from lab.containers.addressing import (
-    STATE,
-    auxiliary_subnets,
-    build_layout,
-)
+from lab.containers import guests, readiness
 from lab.containers.compose_file import (
     API,
     CONSOLE,
@@ -42,8 +37,13 @@ from lab.containers.compose_file import (
     witness_folder,
 )
 from lab.containers.compose_yaml import Document, Group, dump_readable, dump_yaml
-from lab.deploy import vm_switch
+from lab.deploy import shared_folder, vm_switch
 from lab.deploy.clock_control import clock_path
+from lab.net.compose.addressing import (
+    STATE,
+    auxiliary_subnets,
+    build_layout,
+)
 from lab.net.fabric.layout import Layout
 from lab.net.netns.naming import OPERATORS
 from lab.topology.san import SAN

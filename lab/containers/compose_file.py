@@ -10,7 +10,11 @@ from types import MappingProxyType
 
 from lab.common.errors import LabError
 from lab.containers import stores, wires
-from lab.containers.addressing import (
+from lab.containers.compose_yaml import Document
+from lab.deploy import san as san_launching
+from lab.deploy.launch import Programs
+from lab.deploy.tokens import secret_path, token_path
+from lab.net.compose.addressing import (
     STATE,
     auxiliary_subnets,
     build_layout,
@@ -19,10 +23,6 @@ from lab.containers.addressing import (
     gateway,
     unsupported_reason,
 )
-from lab.containers.compose_yaml import Document
-from lab.deploy import san as san_launching
-from lab.deploy.launch import Programs
-from lab.deploy.tokens import secret_path, token_path
 from lab.net.fabric.layout import Layout
 from lab.net.netns.naming import OPERATORS
 from lab.process.home import witness_path

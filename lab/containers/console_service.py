@@ -13,11 +13,11 @@ from cli.errors import CliError
 from cli.io.runner import run
 from lab.common.errors import LabError
 from lab.containers import console_socket
-from lab.containers.addressing import STATE
 from lab.containers.bootstrap import form_once
 from lab.containers.compose_file import CONSOLE
 from lab.containers.guests import keep_running, start_switch
-from lab.containers.shared_folder import FOLDER, prepared_lab
+from lab.deploy.shared_folder import FOLDER, prepared_lab
+from lab.net.compose.addressing import STATE
 from lab.topology.topology import load_topology
 from protocol.io import short_log
 from protocol.tokens import TOKEN_FILE_VARIABLE

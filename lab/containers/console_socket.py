@@ -12,7 +12,7 @@ from pathlib import Path
 
 from cli.io.client import Client
 from lab.containers import readiness
-from lab.containers.shared_folder import FOLDER
+from lab.deploy.shared_folder import FOLDER
 from protocol.io import short_log
 from protocol.io.unix_path import short_path
 

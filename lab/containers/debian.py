@@ -9,8 +9,8 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
-from lab.containers.docker import ROOT, run_command
 from lab.containers.machine_image import powershell_prefix
+from lab.net.compose.docker import ROOT, run_command
 from linux_image.io.cache import require_image
 
 BASE = "hvlab-base"

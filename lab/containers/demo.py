@@ -14,7 +14,7 @@ from cli.io.client import Client
 from hvlab._packaging.paths import child_environment
 from lab.common.errors import LabError
 from lab.common.polling import until
-from lab.containers.docker import container, network, run_command
+from lab.net.compose.docker import container, network, run_command
 from protocol.api.vms import Vm
 
 VM = "moving"

@@ -17,7 +17,6 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from pathlib import Path
 
 from lab.common.errors import LabError
-from lab.containers.addressing import unsupported_links
 from lab.containers.complete_file import (
     FILE_VARIABLE,
     FOLDER_SERVICE,
@@ -29,6 +28,7 @@ from lab.containers.compose_yaml import Document
 from lab.deploy.applied import describe_problems, read_applied, write_held_back
 from lab.deploy.cluster_remedies import eviction
 from lab.deploy.remedy import ONLY_NEW_LAB
+from lab.net.compose.addressing import unsupported_links
 from lab.topology.changes import Change, Kind, compare, settings_of
 from lab.topology.marked_yaml import FILE_BYTES_MAX
 from lab.topology.topology import (

@@ -15,12 +15,14 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from lab.common.errors import LabError
-from lab.containers.addressing import STATE, build_layout
 from lab.containers.complete_file import supervised_commands
 from lab.containers.compose_file import SECRET_FOLDER, WITNESS, witness_folder
 from lab.containers.edited_topology import IMAGE_FOLDER, hold_back, topology_to_start
 from lab.containers.record import empty_record, with_programs
-from lab.containers.shared_folder import (
+from lab.deploy import in_use
+from lab.deploy.applied import replace_topology
+from lab.deploy.clock_control import create_clock
+from lab.deploy.shared_folder import (
     FOLDER,
     HOST_VOLUMES,
     REMOVE_COMMAND,
@@ -28,11 +30,9 @@ from lab.containers.shared_folder import (
     command_path,
     ready_marker,
 )
-from lab.deploy import in_use
-from lab.deploy.applied import replace_topology
-from lab.deploy.clock_control import create_clock
 from lab.deploy.tokens import secret_path
 from lab.faults.healing import discard_faults
+from lab.net.compose.addressing import STATE, build_layout
 from lab.net.fabric.layout import SUPERVISED
 from lab.process.home import NEVER_STARTED, write_record
 from lab.process.procfs import Process

@@ -11,9 +11,9 @@ from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 
 from agent.vm.qemu.io.console_log import LOGS_FOLDER
-from lab.containers.addressing import STATE, gateway
-from lab.containers.shared_folder import shared_lab
 from lab.deploy.relay import relay_argv
+from lab.deploy.shared_folder import shared_lab
+from lab.net.compose.addressing import STATE, gateway
 from lab.net.fabric.layout import DEFAULT_PORTS, VmNetwork
 from lab.net.vmswitch.config import FOLDER_VARIABLE, GuestNetwork, write_networks
 from lab.topology.networks import addresses

@@ -11,7 +11,7 @@ from pathlib import Path
 from hvlab._packaging.paths import package_files
 from lab.common.errors import LabError
 from lab.containers import debian, machine_image
-from lab.containers.docker import FOLDER, IMAGE, ROOT, check_engine, run_command, succeeds
+from lab.net.compose.docker import FOLDER, IMAGE, ROOT, check_engine, run_command, succeeds
 
 BASE_IMAGE = "python:3.13-slim"
 """The Dockerfile's default base image."""

@@ -20,7 +20,7 @@ from pathlib import Path
 
 from hvlab._packaging.paths import PACKAGES
 from lab.common.errors import LabError
-from lab.containers.docker import PROGRAMS_LABEL, ROOT, run_command
+from lab.net.compose.docker import PROGRAMS_LABEL, ROOT, run_command
 
 HOME = Path("/opt/hvlab")
 """The same path as in the Dockerfile."""

@@ -6,7 +6,7 @@ import subprocess
 from lab.common.errors import LabError
 from lab.common.polling import until
 from lab.containers.compose_file import CONSOLE
-from lab.containers.docker import (
+from lab.net.compose.docker import (
     container,
     project_objects,
     run_command,

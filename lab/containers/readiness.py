@@ -13,9 +13,9 @@ from cli.errors import CliError
 from cli.io.client import Client
 from cli.settled import Missing, Part, describe
 from lab.common.polling import Poll
-from lab.containers.shared_folder import FOLDER
 from lab.deploy.applied import not_applied
 from lab.deploy.settling import read_lab_missing
+from lab.deploy.shared_folder import FOLDER
 
 MARKER = Path("/dev/shm/hvlab-ready")
 """The health check looks for this file. Docker empties the folder when the container starts."""

@@ -18,9 +18,9 @@ from hvlab.io.site import Site
 from lab.common.errors import LabError, StartFailed
 from lab.containers import remote_worker
 from lab.containers.compose_file import CONSOLE
-from lab.containers.docker import run_command, succeeds
 from lab.containers.remote_messages import PartialResult, Reply, decode_reply, encode
 from lab.containers.temporary_lab import TemporaryLab
+from lab.net.compose.docker import run_command, succeeds
 from lab.net.fabric.layout import COMPOSE, Fabric
 from lab.process.home import Home
 from lab.process.interrupts import uninterrupted

@@ -16,11 +16,11 @@ from cli.errors import CliError
 from cli.io.runner import run
 from lab.common.errors import LabError
 from lab.common.polling import until
-from lab.containers.addressing import STATE
 from lab.containers.compose_file import WITNESS, witness_folder
 from lab.containers.guests import start_switch
 from lab.containers.remote_messages import Reply, decode_request, encode
-from lab.containers.shared_folder import FOLDER
+from lab.deploy.shared_folder import FOLDER
+from lab.net.compose.addressing import STATE
 from lab.process.home import Home
 from lab.topology.topology import load_topology
 

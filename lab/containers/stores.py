@@ -11,8 +11,8 @@ from collections.abc import Sequence
 from ipaddress import IPv4Network
 from typing import Any, NoReturn
 
-from lab.containers.addressing import STATE, auxiliary_subnets, closed_network
 from lab.deploy import etcd
+from lab.net.compose.addressing import STATE, auxiliary_subnets, closed_network
 from lab.topology.checks import ETCD_MEMBERS
 from lab.topology.topology import Topology
 from protocol.io.log_rotation import OLD_FILES, SIZE_BYTES

@@ -28,10 +28,11 @@ from typing import Any
 from lab.common.errors import LabError
 from lab.common.polling import Poll
 from lab.containers import console_socket, readiness
-from lab.containers.addressing import STATE
 from lab.containers.interfaces import Interfaces
 from lab.containers.program_log import copy_output
-from lab.containers.shared_folder import (
+from lab.containers.wires import USER
+from lab.deploy import in_use
+from lab.deploy.shared_folder import (
     FOLDER,
     REMOVE_COMMAND,
     command_path,
@@ -39,8 +40,7 @@ from lab.containers.shared_folder import (
     prepared_lab,
     socket_path,
 )
-from lab.containers.wires import USER
-from lab.deploy import in_use
+from lab.net.compose.addressing import STATE
 from lab.net.netns import records
 from lab.net.netns.cuts import Cut
 from lab.process.home import LabRecord, locked, update_record

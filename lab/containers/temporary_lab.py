@@ -13,12 +13,13 @@ from ipaddress import IPv4Network
 from pathlib import Path
 
 from lab.common.errors import LabError, LabRunning, TopologyError
-from lab.containers import engine, image, stores
-from lab.containers.addressing import build_layout, unsupported_links, unsupported_reason
+from lab.containers import image, stores
 from lab.containers.complete_file import complete_document, prefix_variables
 from lab.containers.compose_file import LAB_LABEL, document
 from lab.containers.compose_yaml import dump_yaml
-from lab.containers.docker import (
+from lab.net.compose import engine
+from lab.net.compose.addressing import build_layout, unsupported_links, unsupported_reason
+from lab.net.compose.docker import (
     FOLDER,
     IMAGE,
     check_engine,

@@ -30,7 +30,7 @@ from cli.io.client import Client
 from cli.io.compose_addresses import announced, port_variable
 from lab.common.polling import Poll
 from lab.containers.console_socket import BACKLOG, new_socket
-from lab.containers.shared_folder import FOLDER
+from lab.deploy.shared_folder import FOLDER
 from lab.net.clients.forwarding import Streams, forward
 from protocol.guest_ports import SERVICES, by_guest_port, client_port
 from protocol.io import short_log

@@ -12,11 +12,11 @@ from cli.io.client import Client
 from cli.paths import path
 from lab.common.errors import LabError
 from lab.common.polling import until
-from lab.containers.shared_folder import shared_lab
 from lab.deploy.launch import Programs
 from lab.deploy.leaders import leading_api
 from lab.deploy.provisioning import Provisioner
 from lab.deploy.settling import until_new_lab_settled
+from lab.deploy.shared_folder import shared_lab
 from lab.deploy.supervisor import start_lab, stop_lab
 from lab.net.fabric.layout import COMPOSE, Fabric, Ports
 from lab.net.fabric.loopback import Loopback

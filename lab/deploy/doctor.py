@@ -27,8 +27,8 @@ from cli.pwsh.command_line import ALLOW_VARIABLE
 from cli.pwsh.io.install import REMEDY, find_pwsh, is_tested
 from cli.pwsh.io.trial import try_cmdlet
 from hvlab._packaging.paths import ACCELERATOR_VARIABLE, child_environment
-from lab.containers import engine
 from lab.deploy import etcd
+from lab.net.compose import engine
 from lab.net.netns import rootless
 from lab.process.namespaces import missing_capabilities
 from lab.process.wsl import is_wsl

@@ -6,7 +6,7 @@ from dataclasses import asdict
 
 from cli.errors import CliError
 from lab.common.errors import LabError
-from lab.containers.shared_folder import ContainerStopped, ask_supervisor
+from lab.deploy.shared_folder import ContainerStopped, ask_supervisor
 from lab.net.fabric.layout import SUPERVISED
 from lab.net.netns.cuts import describe_cut
 from lab.net.netns.records import cuts

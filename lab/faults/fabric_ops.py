@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 
-from lab.containers import shared_folder
+from lab.deploy import shared_folder
 from lab.faults import process_ops
 from lab.net.fabric.layout import SUPERVISED
 from lab.process.home import LabRecord

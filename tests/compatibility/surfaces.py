@@ -54,7 +54,7 @@ from lab.common.errors import (
     UnknownFabric,
     UnknownNode,
 )
-from lab.containers.shared_folder import ContainerStopped
+from lab.deploy.shared_folder import ContainerStopped
 from lab.faults.catalog import CATALOG
 from lab.topology.importing.collected import Cluster as CollectedCluster
 from lab.topology.topology import builtin_names, topology_schema

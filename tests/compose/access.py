@@ -9,9 +9,9 @@ from urllib.parse import urlsplit
 from cli.docker_commands import HTTP_PORT
 from lab.containers.complete_file import CONSOLE_PORT
 from lab.containers.compose_file import CONSOLE
-from lab.containers.docker import container, network, project_objects, run_command
 from lab.containers.published import api_urls
 from lab.containers.stores import CLIENT_PORT, members
+from lab.net.compose.docker import container, network, project_objects, run_command
 from lab.net.fabric.layout import DEFAULT_PORTS
 from lab.net.netns.naming import OPERATORS
 from lab.topology.san import SAN

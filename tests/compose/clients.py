@@ -11,8 +11,8 @@ from pathlib import Path
 from lab.common.polling import until
 from lab.containers.compose_file import CONSOLE
 from lab.containers.demo import hvlab
-from lab.containers.docker import compose_argv, container, network, run_command
 from lab.containers.published import api_urls
+from lab.net.compose.docker import compose_argv, container, network, run_command
 from protocol.api.attempts import Attempt
 from tests.compose.project import TIMEOUT_S, Project, expect
 

@@ -10,7 +10,7 @@ from typing import Any
 
 from cli.errors import EXIT_FAILED, EXIT_OK
 from lab.common.errors import LabError
-from lab.containers.docker import ROOT, compose_argv, run_command
+from lab.net.compose.docker import ROOT, compose_argv, run_command
 from lab.windows.rehearsal import example
 from tests.compose.project import Note, expect
 

@@ -11,9 +11,9 @@ from typing import Any
 from cli.io.client import Client
 from lab.common.errors import LabError
 from lab.containers.compose_file import CONSOLE
-from lab.containers.docker import compose_argv, image_overrides, run_command
 from lab.containers.guests import guest_networks
 from lab.containers.published import api_urls
+from lab.net.compose.docker import compose_argv, image_overrides, run_command
 from lab.topology.topology import Topology
 
 TIMEOUT_S = 180.0

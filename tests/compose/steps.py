@@ -11,9 +11,10 @@ from cli.errors import Interrupted
 from cli.io import runner
 from hvlab._packaging.paths import child_environment
 from lab.common.errors import LabError
-from lab.containers import debian, engine, image
+from lab.containers import debian, image
 from lab.containers.complete_file import PULL_POLICY_VARIABLE
-from lab.containers.docker import (
+from lab.net.compose import engine
+from lab.net.compose.docker import (
     FOLDER,
     IMAGE,
     PROJECT,
@@ -24,7 +25,7 @@ from lab.containers.docker import (
     run_command,
     succeeds,
 )
-from lab.containers.engine import Engine
+from lab.net.compose.engine import Engine
 from lab.net.fabric.layout import COMPOSE
 from lab.process.interrupts import uninterrupted
 from tests.compose import toolchain

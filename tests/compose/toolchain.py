@@ -14,7 +14,7 @@ from pathlib import Path
 from cli.pwsh.io import download
 from cli.pwsh.io.cache import cache_folder, locked
 from cli.pwsh.io.install import CHANNEL, COMPLETE
-from lab.containers.docker import run_command
+from lab.net.compose.docker import run_command
 from linux_image.io.mirror import find_mirrors
 
 SUITE = "forky"

@@ -16,14 +16,14 @@ from hvlab._packaging.paths import child_environment
 from lab.common.errors import LabError
 from lab.common.polling import until
 from lab.containers.demo import hvlab, run_demo
-from lab.containers.docker import (
+from lab.containers.published import api_urls, console_url
+from lab.net.compose.docker import (
     IMAGE,
     profile_files,
     project_objects,
     run_command,
     topology_path,
 )
-from lab.containers.published import api_urls, console_url
 from lab.topology.topology import load_topology
 from protocol.tokens import TOKEN_VARIABLE
 from tests.compose import access, clients

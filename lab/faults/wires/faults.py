@@ -12,7 +12,7 @@ from dataclasses import asdict, replace
 from pathlib import Path
 
 from lab.common.errors import LabError, UnknownNode
-from lab.containers import shared_folder
+from lab.deploy import shared_folder
 from lab.net.fabric.layout import DEFAULT_PORTS, SUPERVISED
 from lab.net.netns import records
 from lab.net.netns import relayed as detours

@@ -13,7 +13,7 @@ from typing import Any
 import psutil
 
 from lab.common.errors import LabError
-from lab.containers.shared_folder import borrow_socket
+from lab.deploy.shared_folder import borrow_socket
 from lab.faults.wires import faults as network_faults
 from lab.faults.wires.probing import Endpoint, Probe
 from lab.net.fabric.layout import SUPERVISED

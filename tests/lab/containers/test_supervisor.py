@@ -14,18 +14,18 @@ import pytest
 from lab.common.errors import LabError
 from lab.common.polling import until
 from lab.containers import program_log
-from lab.containers.addressing import build_layout
 from lab.containers.record import empty_record, with_programs
-from lab.containers.shared_folder import (
+from lab.containers.supervisor import Supervisor
+from lab.deploy.cluster import make_topology
+from lab.deploy.shared_folder import (
     SECRET_LINK,
     ask_supervisor,
     borrow_socket,
     restart,
     socket_path,
 )
-from lab.containers.supervisor import Supervisor
-from lab.deploy.cluster import make_topology
 from lab.faults.process_ops import wait_for_states
+from lab.net.compose.addressing import build_layout
 from lab.net.fabric.layout import SUPERVISED
 from lab.process.home import NEVER_STARTED, read_record, write_record
 from lab.process.procfs import Process, is_running, send_signal

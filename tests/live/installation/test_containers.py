@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from lab.containers import engine
-from lab.containers.docker import succeeds
+from lab.net.compose import engine
+from lab.net.compose.docker import succeeds
 from tests.live.wires import needs_rights
 
 ROOT = Path(__file__).parents[3]

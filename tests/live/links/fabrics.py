@@ -17,12 +17,12 @@ from pathlib import Path
 import pytest
 import yaml
 
-from lab.containers.addressing import unsupported_links
 from lab.containers.interfaces import Interfaces
 from lab.deploy.launch import Programs
 from lab.deploy.supervisor import start_lab, stop_lab
 from lab.faults.wires.faults import listeners, replace_all
 from lab.faults.wires.probing import Endpoint
+from lab.net.compose.addressing import unsupported_links
 from lab.net.fabric.loopback import Loopback
 from lab.net.netns.cuts import Cut
 from lab.net.netns.fabric import NetnsFabric

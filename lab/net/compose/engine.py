@@ -17,7 +17,7 @@ from pathlib import Path
 
 from lab.common.errors import LabError
 from lab.containers import image
-from lab.containers.docker import check_capabilities, is_engine_running, run_command, succeeds
+from lab.net.compose.docker import check_capabilities, is_engine_running, run_command, succeeds
 from lab.process.home import locked
 from lab.process.interrupts import interrupt_on_termination, uninterrupted
 from lab.process.namespaces import enter, run_in_namespace

@@ -1,7 +1,7 @@
 import pytest
 
 from lab.common.errors import LabError
-from lab.containers.docker import FOLDER, profile_files
+from lab.net.compose.docker import FOLDER, profile_files
 
 
 def names(*profiles: str) -> list[str]:

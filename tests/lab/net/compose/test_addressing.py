@@ -3,7 +3,7 @@ from ipaddress import IPv4Network
 import pytest
 
 from lab.common.errors import LabError
-from lab.containers.addressing import gateway, operators_subnet, unsupported_links
+from lab.net.compose.addressing import gateway, operators_subnet, unsupported_links
 from lab.topology.topology import builtin, parse_topology
 
 
