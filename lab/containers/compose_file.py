@@ -41,9 +41,6 @@ SHAPER_MODULE = "lab.containers.wires"
 SHAPING_CAPABILITIES = ("NET_ADMIN", "SETGID", "SETUID", "KILL")
 """Capabilities to shape interfaces, switch to an unprivileged user and signal its program."""
 
-LAB_LABEL = "hvlab.lab"
-"""The label on the objects of a lab that has a folder on this machine. Its value is that folder."""
-
 WITNESS = "witness"
 WITNESS_VOLUME = f"{WITNESS}:{STATE / WITNESS}"
 

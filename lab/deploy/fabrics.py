@@ -22,7 +22,7 @@ def _netns() -> Fabric:
 
 
 def _compose() -> Fabric:
-    from lab.containers.temporary_lab import ComposeFabric
+    from lab.net.compose.fabric import ComposeFabric
 
     return ComposeFabric()
 

@@ -5,19 +5,16 @@ from tests.support.imports import import_graph
 # Lowest first. A module may import its own layer and those before it. Its longest prefix counts.
 LAYERS = (
     *("common", "process", "oci", "topologies", "incidents", "topology", "report", "net"),
-    *("deploy", "hosts", "winrm", "faults", "console_host"),
+    *("deploy", "hosts", "winrm", "faults", "containers", "console_host"),
     *("verify.checker", "verify.simulation", "verify.recording", "verify.scenarios", "verify"),
     *("windows.whatif", "windows", "bench.experiment", "bench", "verify.selftest"),
-    *("commands", "manual", "containers.folder_service", "containers.__main__"),
+    *("commands", "manual"),
 )
 
 
 def layer(module):
-    """`containers` is the second way to deploy a lab. Compose files name it, so it stays apart."""
     name = module.removeprefix("lab.")
     prefixes = [prefix for prefix in LAYERS if f"{name}.".startswith(f"{prefix}.")]
-    if not prefixes and name.startswith("containers"):
-        return LAYERS.index("deploy")
     assert prefixes or "." not in name, f"{module} is in no layer: add its folder to LAYERS"
     return LAYERS.index(max(prefixes, key=len)) if prefixes else len(LAYERS)  # an entry point
 

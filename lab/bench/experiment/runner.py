@@ -39,8 +39,9 @@ from lab.bench.experiment.undoing import NotRestored
 from lab.common.errors import LabError, TopologyError
 from lab.containers.remote import Report, has_this_version, run_at, run_on_fabric
 from lab.containers.remote_messages import PartialResult
-from lab.containers.temporary_lab import ComposeFabric, engine_for
+from lab.containers.temporary_lab import engine_for
 from lab.deploy.shared_folder import shared_lab
+from lab.net.compose.fabric import ComposeFabric
 from lab.net.fabric.layout import COMPOSE
 from lab.process.home import Home
 from lab.process.interrupts import interrupt_on_termination, uninterrupted

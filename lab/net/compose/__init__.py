@@ -1,5 +1,5 @@
 """The `compose` fabric: Docker's networks and engine. `lab.containers` runs a lab on it.
 
 `addressing` assigns the addresses, `docker` wraps the command line, and `engine` starts a private
-engine if none is running.
+engine if none is running. `fabric` checks a topology, and cleans up.
 """

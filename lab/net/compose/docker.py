@@ -18,6 +18,9 @@ IMAGE = "hvlab"
 PROGRAMS_LABEL = "hvlab.has"
 """The image label that lists the third-party programs in the image."""
 
+LAB_LABEL = "hvlab.lab"
+"""The label on the objects of a lab that has a folder on this machine. Its value is that folder."""
+
 ERROR_LINES = 5
 
 

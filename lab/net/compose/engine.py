@@ -16,7 +16,6 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from lab.common.errors import LabError
-from lab.containers import image
 from lab.net.compose.docker import check_capabilities, is_engine_running, run_command, succeeds
 from lab.process.home import locked
 from lab.process.interrupts import interrupt_on_termination, uninterrupted
@@ -71,7 +70,7 @@ def is_installed() -> bool:
 
 @contextlib.contextmanager
 def ready_engine(note: Callable[[str], None]) -> Iterator[None]:
-    """Provide an engine with our image: the running one, or a private one for this context.
+    """Provide an engine: the running one, or a private one for this context.
 
     With a private engine, the caller enters its network namespace and stays there.
     """
@@ -88,7 +87,6 @@ def ready_engine(note: Callable[[str], None]) -> Iterator[None]:
             engine = stack.enter_context(private_engine())
             os.environ.update(engine.env)
             enter(engine.network)
-        image.ensure_image(note)
         yield
 
 
