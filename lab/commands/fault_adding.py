@@ -75,7 +75,6 @@ def summarize(chosen: "ArmedFault") -> Added:
     from lab.faults.network import LinkFault  # deferred: slow to import
     from lab.faults.programs import ProcessFault
     from lab.faults.storage import CutSan
-    from lab.faults.wires.faults import rate_warnings
     from lab.net.netns.cuts import describe_cut
 
     added = Added(id=chosen.id, target=",".join(chosen.victims), pids=[], closed=0, rules=[])
@@ -87,7 +86,6 @@ def summarize(chosen: "ArmedFault") -> Added:
                 added["closed"] += fault.closed
             case LinkFault():
                 added["rules"] += map(describe_cut, fault.rules)
-                added["rules"] += rate_warnings(fault.lab, fault.rules)
     return added
 
 

@@ -127,8 +127,7 @@ class LinkFault(Fault):
             raise Inconclusive(f"the link rules of {self.victim} were changed during the fault")
         networks = dict.fromkeys(cut.network or "the VM switch" for cut in self.rules)
         kinds = dict.fromkeys(cut.slowdown or "drop" for cut in self.rules)
-        evidence = f"{' and '.join(kinds)} rules were in place on {', '.join(networks)}"
-        return "; ".join([evidence, *network_faults.rate_warnings(self.lab, self.rules)])
+        return f"{' and '.join(kinds)} rules were in place on {', '.join(networks)}"
 
 
 def parse_groups(lab: LabRecord, text: str) -> list[list[str]]:

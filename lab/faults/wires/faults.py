@@ -21,7 +21,7 @@ from lab.net.netns.plan import hosts
 from lab.net.netns.shaping import RATE_MIN
 from lab.net.relay.client import request_relay
 from lab.net.relay.faults import Fault, classes_of, dump, faults_of
-from lab.net.relay.plan import RATE_BYTES_PER_S_MAX, Listener, load
+from lab.net.relay.plan import Listener, load
 from lab.net.vmswitch import control
 from lab.net.vmswitch.config import container_folder
 from lab.process.home import Home, LabRecord, locked
@@ -111,15 +111,6 @@ def build_slowdowns(
         )
     rates = [replace(cut, rate_bytes_per_s=rate_bytes_per_s) for cut in where if rate_bytes_per_s]
     return (*rates, *(replace(cut, delay_s=delay_s) for cut in where if delay_s))
-
-
-def rate_warnings(record: LabRecord, cuts: tuple[Cut, ...]) -> list[str]:
-    """Return a warning if the relay has to enforce a rate that it may not reach."""
-    relayed = [cut for cut in host_cuts(cuts) if not _has_rules(record) or detours.is_relayed(cut)]
-    if all(cut.rate_bytes_per_s <= RATE_BYTES_PER_S_MAX for cut in relayed):
-        return []
-    highest = exact_bit_rate(RATE_BYTES_PER_S_MAX)
-    return [f"the link may be slower than its limit, because the relay forwards about {highest}"]
 
 
 def cut(record: LabRecord, added: tuple[Cut, ...]) -> tuple[Cut, ...]:

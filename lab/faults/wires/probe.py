@@ -17,7 +17,7 @@ from lab.deploy.shared_folder import borrow_socket
 from lab.faults.wires import faults as network_faults
 from lab.faults.wires.probing import Endpoint, Probe
 from lab.net.fabric.layout import SUPERVISED
-from lab.net.links.impairment import CLEAN, Impairment, impairment_between
+from lab.net.links.impairment import CLEAN
 from lab.net.links.measured import CpuUse, Measured, compare_with_settings, starved_processes
 from lab.net.netns import records
 from lab.net.relay.client import request_relay
@@ -92,9 +92,7 @@ def select_probes(
     wires.set_faults(network_faults.link_faults(record, records.cuts(record.state_dir)), 0.0)
     probes = []
     for path in wires.paths():
-        # The model omits a rate that the relay cannot enforce, but the topology still states it.
-        stated = impairment_between(topology, path.network, path.sender, path.receiver)
-        impairment = wires.path_impairment(path, kind).combine(Impairment(stated.rate_bytes_per_s))
+        impairment = wires.path_impairment(path, kind)
         if not {path.sender, path.receiver} <= topology.nodes.keys():
             continue
         if path.network == network or (network is None and impairment != CLEAN):

@@ -18,7 +18,6 @@ from lab.net.fabric.layout import DEFAULT_PORTS, Layout, Ports, VmNetwork
 from lab.net.relay.plan import (
     backend_address,
     layout_listeners,
-    loopback_warnings,
     relayed_networks,
 )
 from lab.net.tcp_table import tcp_sockets
@@ -123,7 +122,7 @@ class Loopback:
     name: str = "loopback"
 
     def warnings(self, topology: Topology) -> tuple[str, ...]:
-        return loopback_warnings(topology)
+        return ()
 
     def allocate(self, topology: Topology, home: Home) -> Layout:
         """Reserve a second octet that no other lab uses and on which every port is free.

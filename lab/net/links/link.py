@@ -94,6 +94,8 @@ class Link:
         self._in_flight: list[tuple[float, int, Delivery]] = []
         self._numbers = itertools.count()
         self._last_s: dict[Any, float] = {}
+        """The latest arrival of each flow that has packets in flight."""
+
         self._held: list[Delivery] = []
         self._bytes_towards_limit = dict.fromkeys(TrafficClass, 0)
         self._stream_bytes = 0
@@ -271,6 +273,8 @@ class Link:
         while self._in_flight and self._in_flight[0][0] <= now:
             delivery = heapq.heappop(self._in_flight)[2]
             packet = delivery.packet
+            if self._last_s.get(_flow(packet)) == delivery.at_s:
+                del self._last_s[_flow(packet)]
             impairment, counters = self.impairment_for(packet.kind), self.counters[packet.kind]
             if packet.is_stream and (impairment.cut or self._exceeds_limit(packet, impairment)):
                 self._held.append(delivery)
@@ -286,8 +290,7 @@ class Link:
         return arrived
 
     def forget(self, flow: Any) -> None:
-        """Discard the held packets and the ordering state of a closed stream."""
-        self._last_s.pop(flow, None)
+        """Discard the held packets of a closed stream."""
         discarded = [delivery for delivery in self._held if delivery.packet.flow == flow]
         self._held = [delivery for delivery in self._held if delivery.packet.flow != flow]
         self._stream_bytes -= sum(delivery.packet.size_bytes for delivery in discarded)

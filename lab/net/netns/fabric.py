@@ -15,7 +15,6 @@ from lab.net.netns import records
 from lab.net.netns.cuts import Rule
 from lab.net.netns.naming import Names, tags
 from lab.net.netns.plan import Plan, layout_of, plan, unsupported_reason
-from lab.net.netns.relayed import rate_warnings
 from lab.net.netns.wiring import link_config
 from lab.net.relay.plan import RELAY
 from lab.process.home import Home, find_record
@@ -44,11 +43,7 @@ class NetnsFabric:
     name: str = "netns"
 
     def warnings(self, topology: Topology) -> tuple[str, ...]:
-        """Return warnings about rates that cannot be reached.
-
-        Unsupported settings are errors instead.
-        """
-        return rate_warnings(topology)
+        return ()
 
     def allocate(self, topology: Topology, home: Home) -> Layout:
         if reason := unsupported_reason(topology):

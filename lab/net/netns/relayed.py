@@ -6,17 +6,16 @@ delay, and rate limits between two specific hosts. All other frames stay in the 
 
 from collections.abc import Iterable, Mapping
 
-from lab.net.fabric.layout import DEFAULT_PORTS, Ports
+from lab.net.fabric.layout import Ports
 from lab.net.netns.cuts import Cut, Rule
 from lab.net.netns.naming import port_index
 from lab.net.netns.plan import port_of
 from lab.net.netns.shaping import TCP, ports_of
 from lab.net.relay.faults import Fault, NetworkPath, faults_of
 from lab.net.relay.network import NetworkModel
-from lab.net.relay.plan import RATE_BYTES_PER_S_MAX, Listener
-from lab.topology.networks import TrafficClass, nic
+from lab.net.relay.plan import Listener
+from lab.topology.networks import TrafficClass
 from lab.topology.topology import Topology
-from protocol.units import exact_bit_rate
 
 KERNEL_SETTINGS = {"rate": None, "loss": None}
 """Overrides that clear the NIC settings that the kernel implements."""
@@ -91,20 +90,3 @@ def rules(topology: Topology, paths: Iterable[NetworkPath]) -> tuple[Rule, ...]:
         )
         for path in paths
     )
-
-
-def rate_warnings(topology: Topology) -> tuple[str, ...]:
-    """Return a warning for each network that is faster than the relay can forward."""
-    warnings = []
-    paths = relayed_paths(topology, (), DEFAULT_PORTS)
-    for network in dict.fromkeys(path.network for path in paths):
-        senders = {path.sender for path in paths if path.network == network}
-        wans = [site.wan.rate for site in topology.sites.values()]
-        rates = [nic(topology, sender, network).rate for sender in senders]
-        fastest = max(rate or 0 for rate in (*rates, *wans))
-        if fastest > RATE_BYTES_PER_S_MAX:
-            warnings.append(
-                f"{network}: {exact_bit_rate(fastest)} exceeds what the netns fabric can forward "
-                f"with delay, about {exact_bit_rate(RATE_BYTES_PER_S_MAX)}"
-            )
-    return tuple(warnings)

@@ -10,13 +10,14 @@ from dataclasses import dataclass
 from lab.net.links.impairment import Impairment
 from lab.net.links.link import retransmit_delay_s
 from lab.net.links.randomness import SEGMENT_BYTES
-from lab.net.relay.plan import RATE_BYTES_PER_S_MAX
 
 CHUNK_S = 0.001
 """The transmission time of one chunk, and thus the wait of a higher-priority packet behind it."""
 
 CHUNK_BYTES_MIN = 2 * SEGMENT_BYTES
-CHUNK_BYTES_MAX = 176 * SEGMENT_BYTES
+CHUNK_BYTES_MAX = 864 * SEGMENT_BYTES
+"""That of 10 Gbit/s. The model's cost is per chunk, so only the copying grows with the rate."""
+
 JOINED_CHUNKS_MAX = 3
 
 QUEUE_S = 0.01
@@ -29,6 +30,9 @@ WINDOW_CHUNKS_MIN = 5
 """One for each link of the longest path, since a link forwards only whole chunks."""
 
 WINDOW_BYTES_MAX = 32 << 20
+
+UNLIMITED_BYTES_PER_S = 312_500_000
+"""A path without a rate has the chunks and the window of 2.5 Gbit/s."""
 
 RECEIVE_BUFFER_BYTES_MIN = 64 << 10
 """One loopback segment. With less, the sender stalls until its next window probe."""
@@ -93,7 +97,7 @@ def flow_limits(path: Impairment, return_delay_s: float, return_loss: float = 0.
         segment_s = round_trip_s * math.sqrt(path.loss) / MATHIS_CONSTANT
         pace = SEGMENT_BYTES / (segment_s + _stall_s(path.loss, return_loss, timeout_s))
         in_flight_s += retransmit_delay_s(path)
-    rate = min(path.rate_bytes_per_s or RATE_BYTES_PER_S_MAX, pace)
+    rate = min(path.rate_bytes_per_s or UNLIMITED_BYTES_PER_S, pace)
     chunk_segments = int(rate * CHUNK_S) // SEGMENT_BYTES
     chunk_bytes = min(max(chunk_segments * SEGMENT_BYTES, CHUNK_BYTES_MIN), CHUNK_BYTES_MAX)
     window_bytes = max(int(rate * in_flight_s), WINDOW_CHUNKS_MIN * chunk_bytes)

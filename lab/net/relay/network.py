@@ -17,7 +17,6 @@ from lab.net.relay.faults import (
     impairments_by_path,
     nic_limits,
 )
-from lab.net.relay.plan import effective_impairment
 from lab.topology.networks import TrafficClass, hosts_on, nic
 
 if TYPE_CHECKING:
@@ -80,7 +79,7 @@ class NetworkModel:
             for host in hosts_on(topology, network):
                 settings = nic(topology, host, network)
                 shares = shares_of(spec.classes, settings.rate or 0)
-                wire = effective_impairment(link_impairment(settings))
+                wire = link_impairment(settings)
                 rate = Impairment(wire.rate_bytes_per_s)
                 nic_seed = f"{seed}/{network}/{host}"
                 if spec.duplex == "half":
@@ -94,9 +93,7 @@ class NetworkModel:
         for name, site in topology.sites.items():
             for direction in ("up", "down"):
                 self._sites[name, direction] = Link(
-                    effective_impairment(link_impairment(site.wan)),
-                    {},
-                    f"{seed}/{name}/{direction}",
+                    link_impairment(site.wan), {}, f"{seed}/{name}/{direction}"
                 )
 
     def follow(self, topology: "Topology", faults: Iterable[Fault], now: float) -> None:
@@ -278,8 +275,6 @@ class NetworkModel:
             shares = shares_of(limits.classes, rate)
             if limits == healthy and shared and link is not shared:
                 link.reshape(0, {}, now)
-            elif rate == healthy.rate_bytes_per_s:
-                link.reshape(effective_impairment(Impairment(rate)).rate_bytes_per_s, shares, now)
             else:
                 link.reshape(rate, shares, now)
 

@@ -7,13 +7,12 @@ source and destination identify its path.
 
 import dataclasses
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from lab.net.fabric.layout import Layout, Ports, VmNetwork
-from lab.net.links.impairment import Impairment, impairment_between
-from lab.topology.networks import TrafficClass, hosts_on, nic
-from protocol.units import exact_bit_rate
+from lab.net.links.impairment import impairment_between
+from lab.topology.networks import TrafficClass, hosts_on
 
 if TYPE_CHECKING:
     from lab.net.vmswitch.config import GuestNetwork
@@ -27,9 +26,6 @@ NODE_BACKEND_OFFSET = 100
 
 SERVICE_BACKEND_OFFSET = 50
 """Coordinators and the SAN count down from 250, and their backend addresses from 200."""
-
-RATE_BYTES_PER_S_MAX = 312_500_000
-"""2.5 Gbit/s costs the relay half a CPU. Faster links are not rate-limited."""
 
 PROBE_PORT = 3390
 """Each traffic class is probed over TCP and UDP at this port plus the index of the class."""
@@ -58,36 +54,6 @@ def backend_address(address: str) -> str:
     return f"{start}.{backend}"
 
 
-def effective_impairment(impairment: Impairment) -> Impairment:
-    """Return `impairment` without its rate limit if that is more than the relay can forward."""
-    too_fast = impairment.rate_bytes_per_s > RATE_BYTES_PER_S_MAX
-    return replace(impairment, rate_bytes_per_s=0) if too_fast else impairment
-
-
-def loopback_warnings(topology: "Topology") -> tuple[str, ...]:
-    """Return warnings about network settings that the loopback fabric ignores."""
-    warnings = []
-    for network in topology.networks:
-        nics = [nic(topology, host, network) for host in hosts_on(topology, network)]
-        fastest = max(interface.rate or 0 for interface in nics)
-        if fastest > RATE_BYTES_PER_S_MAX:
-            warning = _too_fast(network, fastest)
-            if topology.networks[network].classes:
-                warning += ", and priorities, weights and minimums have no effect"
-            warnings.append(warning)
-    for name, site in topology.sites.items():
-        if site.wan.rate and site.wan.rate > RATE_BYTES_PER_S_MAX:
-            warnings.append(_too_fast(f"the WAN of {name}", site.wan.rate))
-    return tuple(warnings)
-
-
-def _too_fast(link: str, rate: int) -> str:
-    return (
-        f"{link}: {exact_bit_rate(rate)} is above the highest rate limit of the loopback fabric, "
-        "so the rate is not limited"
-    )
-
-
 def shaped_networks(topology: "Topology") -> tuple[str, ...]:
     """Return the networks that have traffic classes or an impaired link."""
     return tuple(
@@ -95,9 +61,7 @@ def shaped_networks(topology: "Topology") -> tuple[str, ...]:
         for network, spec in topology.networks.items()
         if spec.classes
         or any(
-            not effective_impairment(
-                impairment_between(topology, network, sender, receiver)
-            ).is_clean
+            not impairment_between(topology, network, sender, receiver).is_clean
             for sender in hosts_on(topology, network)
             for receiver in hosts_on(topology, network)
         )

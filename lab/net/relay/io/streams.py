@@ -25,6 +25,7 @@ from lab.net.relay.flow_control import (
     FlowLimits,
     flow_limits,
 )
+from lab.net.relay.io.receive_buffer import set_receive_buffer
 from lab.net.relay.io.splicing import Splice, wait_readable, wait_writable
 from lab.net.relay.io.switch import Switch
 from lab.net.relay.network import SEGMENT_HEADERS_BYTES
@@ -33,11 +34,14 @@ from lab.topology.networks import TrafficClass
 from protocol.io import timeouts
 from protocol.io.owner_gate import OwnerGate
 
-SO_BUF_LOCK = 72
-"""Linux socket option: which buffers have a fixed size, and are not tuned by the kernel."""
-
 CONNECT_TIMEOUT_S = 10.0
 SPLICES_PER_STEP = 16
+TURN_BYTES = 512 << 10
+"""After copying this much, a stream lets the others and the heartbeats have a turn.
+
+A stream that is limited by the processor would otherwise copy its whole window at once.
+"""
+
 RESET = struct.pack("ii", 1, 0)
 
 
@@ -94,6 +98,7 @@ class Pump:
         self._burst_bytes = 0
         """What has been read since the stream was last idle."""
 
+        self._turn_bytes = 0
         self._revision = 0
         self._is_return_cut = False
         self._unacknowledged_bytes = 0
@@ -111,6 +116,7 @@ class Pump:
         finally:
             writing.cancel()
             splice.close()
+            self._out.clear()
             for link in self._switch.wires.links(self.path):
                 link.forget(self)
 
@@ -164,7 +170,14 @@ class Pump:
                 self._unacknowledged_bytes += len(content)
             if self._burst_bytes > INITIAL_WINDOW_BYTES:
                 await self._pace(len(content) / limits.pace_bytes_per_s)
+            await self._take_turns(len(content))
         return bool(content)
+
+    async def _take_turns(self, copied_bytes: int) -> None:
+        self._turn_bytes += copied_bytes
+        if self._turn_bytes >= TURN_BYTES:
+            self._turn_bytes = 0
+            await asyncio.sleep(0)
 
     async def _wait_out_tail_loss(self, limits: FlowLimits) -> None:
         """Delay a chunk whose last segment is lost, until a timeout or later data reveals that."""
@@ -187,14 +200,9 @@ class Pump:
 
     def _set_receive_buffer(self, size_bytes: int | None) -> None:
         """Bound what the source's socket accepts ahead of the link, or with None lift the bound."""
-        if size_bytes == self._receive_buffer_bytes:
-            return
-        self._receive_buffer_bytes = size_bytes
-        if size_bytes is not None:
-            self._source.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, size_bytes)
-            return
-        with contextlib.suppress(OSError):  # before Linux 5.14 it stays small, which is only slower
-            self._source.setsockopt(socket.SOL_SOCKET, SO_BUF_LOCK, 0)
+        if size_bytes != self._receive_buffer_bytes:
+            self._receive_buffer_bytes = size_bytes
+            set_receive_buffer(self._source, size_bytes)
 
     async def _pace(self, duration_s: float) -> None:
         """Wait out a chunk's time. Some credit absorbs late timers and lets short messages pass."""
@@ -235,6 +243,7 @@ class Pump:
             if rest:
                 self._out.appendleft(rest)
             self._changed.set()
+            await self._take_turns(sent)
         self._sink.shutdown(socket.SHUT_WR)
 
 

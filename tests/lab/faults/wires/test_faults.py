@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from lab.common.errors import LabError, UnknownNode
-from lab.faults.wires.faults import build_cuts, build_slowdowns, cut, rate_warnings
+from lab.faults.wires.faults import build_cuts, build_slowdowns, cut
 from lab.net.fabric.layout import Ports
 from lab.net.fabric.loopback import lay_out
 from lab.net.netns.cuts import Cut, describe_cut, with_cut
@@ -125,12 +125,3 @@ def test_describe_cut_names_hosts_network_class_and_share() -> None:
     assert describe_cut(whole) == "n1 with all hosts on csv"
     part = Cut(host="n1", network="csv", peer="n2", way="out", kind="migration", share=0.25)
     assert describe_cut(part) == "n1 to n2 on csv, class migration, 25% of packets"
-
-
-@pytest.mark.parametrize(
-    ("fabric", "peer", "gbit", "warnings"),
-    [("loopback", "", 10, 1), ("loopback", "", 1, 0), ("netns", "", 10, 0), ("netns", "n2", 10, 1)],
-)
-def test_rate_that_the_relay_cannot_reach_has_a_warning(lab, fabric, peer, gbit, warnings):
-    limit = Cut(host="n1", network="lan", peer=peer, rate_bytes_per_s=gbit * 125_000_000)
-    assert len(rate_warnings(replace(lab, fabric=fabric), (limit,))) == warnings

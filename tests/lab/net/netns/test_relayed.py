@@ -4,7 +4,7 @@ from lab.net.fabric.layout import DEFAULT_PORTS
 from lab.net.netns.cuts import Cut
 from lab.net.netns.naming import Names
 from lab.net.netns.plan import plan
-from lab.net.netns.relayed import mark, rate_warnings, relay_topology, relayed_paths, rules
+from lab.net.netns.relayed import mark, relay_topology, relayed_paths, rules
 from lab.net.netns.shaping import RATE_MAX, Shape
 from lab.net.netns.wiring import LinkConfig, LinkEnd, link_config
 from lab.net.relay.faults import NetworkPath
@@ -110,14 +110,3 @@ def test_rate_limit_between_two_hosts_is_applied_by_the_relay() -> None:
     cut = Cut(host="n1", network="lan", peer="n2", rate_bytes_per_s=1_000_000)
     assert changed(cut) == {}
     assert [fault.impairment.rate_bytes_per_s for fault in wired(cut).faults] == [1_000_000] * 2
-
-
-def test_rate_above_relay_capacity_warns_only_on_delayed_networks() -> None:
-    words = "rate: 10Gbit/s, subnet: 10.0"
-    topology = parse_topology(
-        f"name: fast\nnetworks: {{far: {{delay: 1ms, {words}.1.0/24}}, near: {{{words}.2.0/24}}}}\n"
-        "nodes: {n1: , n2: }"
-    )
-    (remark,) = rate_warnings(topology)
-    assert remark.startswith("far: 10Gbit/s exceeds")
-    assert rate_warnings(TOPOLOGY) == ()

@@ -4,7 +4,7 @@ from lab.net.links.impairment import Impairment
 from lab.net.relay.flow_control import flow_limits
 
 
-@pytest.mark.parametrize("rate", [12.5e6, 125e6])
+@pytest.mark.parametrize("rate", [12.5e6, 125e6, 625e6])
 @pytest.mark.parametrize("delay_s", [0.0, 0.025])
 def test_window_fills_the_path_and_a_shallow_queue(rate, delay_s):
     limits = flow_limits(Impairment(rate, delay_s), delay_s)
@@ -15,6 +15,11 @@ def test_window_fills_the_path_and_a_shallow_queue(rate, delay_s):
 def test_pace_under_loss_follows_the_round_trip(return_delay_s, mbit):
     limits = flow_limits(Impairment(delay_s=0.005, loss=0.01), return_delay_s)
     assert limits.pace_bytes_per_s * 8e-6 == pytest.approx(mbit, rel=0.02)
+
+
+@pytest.mark.parametrize("rate", [125e6, 625e6, 1250e6])
+def test_chunks_per_second_do_not_grow_with_the_rate(rate):
+    assert rate / flow_limits(Impairment(rate), 0.0).chunk_bytes == pytest.approx(1000, rel=0.01)
 
 
 def test_chunks_are_joined_only_when_the_window_has_drained():

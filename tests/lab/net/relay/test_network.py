@@ -1,3 +1,5 @@
+import weakref
+
 import pytest
 
 from lab.net.links.impairment import Impairment
@@ -165,3 +167,52 @@ def test_tunnel_is_spared_only_the_drops_on_the_whole_link_of_a_node(fields, is_
     assert wires.is_clean(tunnel, TrafficClass.CLIENT) is is_spared
     assert wires.is_clean(tunnel.reverse(), TrafficClass.CLIENT) is is_spared
     assert not wires.is_clean(NetworkPath("lan", "n1", "coordinator"), TrafficClass.CLIENT)
+
+
+FAST = parse_topology("""
+name: fast
+networks:
+  lan: {subnet: 10.0.1.0/24, rate: 10Gbit/s, classes: {csv: {weight: 3}, migration: {weight: 1}}}
+sites: {far: {wan: {rate: 5Gbit/s}}}
+nodes: {n1: , n2: , n3: , n4: {site: far}}
+""")
+CHUNK = bytes(1_250_000)
+"""A millisecond at 10 Gbit/s."""
+
+
+def test_senders_share_a_fast_receiver_by_the_weights_of_their_classes():
+    wires = NetworkModel(FAST)
+    for _ in range(200):
+        for sender, kind in (("n1", CSV), ("n2", TrafficClass.MIGRATION)):
+            path = NetworkPath("lan", sender, "n3")
+            wires.offer(path, CHUNK, sender, 0.0, kind=kind, is_stream=True)
+    senders = [sender for sender, _, _ in wires.deliver(0.1)]
+    assert senders.count("n1") == pytest.approx(75, abs=2)
+    assert senders.count("n2") == pytest.approx(25, abs=2)
+
+
+def test_fast_wan_has_its_rate():
+    impairment = NetworkModel(FAST).path_impairment(NetworkPath("lan", "n1", "n4"), CSV)
+    assert impairment.rate_bytes_per_s == 625_000_000
+
+
+def test_fast_link_has_its_rate_again_after_a_fault():
+    wires = NetworkModel(FAST)
+    path = NetworkPath("lan", "n1", "n2")
+    wires.set_faults([Fault("lan", "n1", "", Impairment(rate_bytes_per_s=5e8))], 0.0)
+    assert wires.path_impairment(path, CSV).rate_bytes_per_s == 5e8
+    wires.set_faults([], 1.0)
+    assert wires.path_impairment(path, CSV).rate_bytes_per_s == 1.25e9
+
+
+def test_links_keep_nothing_of_a_flow_whose_packets_have_arrived():
+    class Flow:
+        pass
+
+    wires = NetworkModel(FAST)
+    flow = Flow()
+    wires.offer(NetworkPath("lan", "n1", "n4"), b"x", "n4", 0.0, flow=flow, is_stream=True)
+    reference = weakref.ref(flow)
+    del flow
+    assert len(list(wires.deliver(1.0))) == 1
+    assert reference() is None

@@ -122,6 +122,7 @@ async def carry(client: socket.socket, server: socket.socket, content: bytes) ->
     [
         "",
         ", rate: 400Mbit/s",
+        ", rate: 10Gbit/s",
         ", delay: 5ms, jitter: 2ms, loss: 2%",
         ", duplex: half, rate: 1Gbit/s",
     ],
