@@ -50,7 +50,7 @@ class Limits:
     """
 
     pull_grace_s: float = 30.0
-    """How long a post-copy guest with missing pages waits for an unreachable source."""
+    """How long the target of a post-copy waits for the next page before it gives the guest up."""
 
     def __post_init__(self) -> None:
         for name in ("rounds_max", "bound_rounds"):

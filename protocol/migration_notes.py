@@ -24,6 +24,14 @@ def downtime_note(record: "AttemptRecord") -> str:
     return missed["sentence"] if missed else ""
 
 
+def is_fetching(record: "AttemptRecord") -> bool:
+    """Return whether a post-copy has switched over, and has neither ended nor lost its guest."""
+    if Step.PULL.value not in record.get("steps", ()):
+        return False
+    is_open = record["ended_at"] is None and not record["memory_lost"]
+    return is_open and all(round_["guest_wait_s"] is None for round_ in record["rounds"])
+
+
 def page_wait_note(record: "AttemptRecord") -> str:
     """Say for how long a post-copy's guest waited for pages, or return an empty string."""
     for round_ in record.get("rounds") or ():
@@ -31,7 +39,7 @@ def page_wait_note(record: "AttemptRecord") -> str:
             return (
                 f"After the switchover the guest waited {format_duration(waited_s)} in total for "
                 f"{plural(round_['awaited_pages'], 'page')}, during "
-                f"{format_duration(round_['seconds'])} of post-copy."
+                f"{format_duration(round_['seconds'] + round_['stood_s'])} of post-copy."
             )
     return ""
 

@@ -4,6 +4,7 @@ A scenario must detect each of them.
 """
 
 import contextlib
+import math
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from typing import Any
@@ -11,7 +12,7 @@ from typing import Any
 from agent import core as agent_core
 from agent.membership import heartbeat, restart_wait
 from agent.membership import views as agent_views
-from agent.migration import source
+from agent.migration import source, target_states
 from agent.migration.attempts import Attempts
 from agent.migration.context import LeaderConnected
 from agent.migration.io.source import OutgoingMigration
@@ -46,6 +47,7 @@ from coordinator.vms import saving
 from lab.verify.simulation import guest as simguest
 from lab.verify.simulation import migration as simmigration
 from lab.verify.simulation import vms as simvms
+from lab.verify.simulation.postcopy_ends import PostcopySource
 from protocol.messages import Decided
 from protocol.names import Decision, Hold, VoteConfig
 from protocol.naming import same_name
@@ -505,6 +507,20 @@ def resume_a_stale_kept_guest() -> Iterator[None]:
 def keep_a_guest_that_lacks_pages() -> contextlib.AbstractContextManager[None]:
     """The target of a post-copy keeps its guest, although the missing pages will never arrive."""
     return instead(Attempts, "is_receiving", lambda _: lambda *_: False)
+
+
+def trust_an_open_post_copy_connection() -> contextlib.AbstractContextManager[None]:
+    """The target of a post-copy waits for its pages for as long as it is connected."""
+
+    def mutate(page_timeout_s: Any) -> Any:
+        return lambda fetch, limits: page_timeout_s(fetch, limits) if fetch.is_broken else math.inf
+
+    return instead(target_states, "page_timeout_s", mutate)
+
+
+def serve_a_silent_target() -> contextlib.AbstractContextManager[None]:
+    """The source of a post-copy keeps a connection on which nothing is asked or confirmed."""
+    return instead(PostcopySource, "check_silence", lambda _: lambda _: None)
 
 
 def commit_before_checking_space() -> contextlib.AbstractContextManager[None]:

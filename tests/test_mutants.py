@@ -10,7 +10,14 @@ from lab.verify.selftest.matrix.moments import Moment
 from lab.verify.simulation.cluster import SimCluster
 from lab.verify.simulation.invariants.votes import Violation
 from tests import administration_scenarios as administration
-from tests import directed_scenarios, hunting, isolation_scenarios, mutants, vote_scenarios
+from tests import (
+    directed_scenarios,
+    hunting,
+    isolation_scenarios,
+    mutants,
+    postcopy_scenarios,
+    vote_scenarios,
+)
 
 Scenario = Callable[[], SimCluster]
 Mutant = Callable[[], AbstractContextManager[None]]
@@ -86,6 +93,8 @@ PAIRS: list[tuple[Mutant, Scenario]] = [
         mutants.keep_a_guest_that_lacks_pages,
         isolation_scenarios.target_drops_out_with_pages_missing,
     ),
+    (mutants.trust_an_open_post_copy_connection, postcopy_scenarios.source_freezes_for_good),
+    (mutants.serve_a_silent_target, postcopy_scenarios.target_freezes_for_good),
 ]
 
 

@@ -14,6 +14,7 @@ from agent.events import GuestResumed, PauseFailed, RoundArrived, VmFailed
 from agent.migration import source, source_states, target, target_states
 from agent.migration.context import LeaderConnected, NodeContext, VmLost, build_ended, build_gave_up
 from agent.migration.postcopy.events import LoseVm, PeerLeft, Superseded
+from agent.migration.postcopy.target import is_guest_stalled
 from agent.migration.precopy import network_to_leave
 from agent.migration.reconnect_events import ConnectionBroken
 from agent.vm.registry import Outcome, Phase, VmRegistry
@@ -242,6 +243,14 @@ class Attempts:
         """Return whether the VM is migrating to this node, and so may lack pages."""
         sides = (side for side in self.sides.values() if isinstance(side, TargetSide))
         return any(side.order.vm == vm and _is_active(side) for side in sides)
+
+    def awaited_sources(self) -> dict[VmName, str]:
+        """Return the source of each post-copy whose guest has long been waiting for a page."""
+        return {
+            side.order.vm: side.order.source.node
+            for side in self.sides.values()
+            if isinstance(side, TargetSide) and is_guest_stalled(side.state)
+        }
 
     @property
     def in_blackout(self) -> bool:

@@ -7,6 +7,9 @@ from protocol.names import NetworkName
 CONNECT_TIMEOUT_S = 3.0
 """For each stream, which takes up to four round trips to open. The next network is then tried."""
 
+PEER_TIMEOUT_S = 5
+"""After this long without an answer or a page, the other end of a post-copy counts as silent."""
+
 RETRY_INTERVAL_S = 0.1
 """The delay before a reconnecting source tries all networks again."""
 

@@ -375,9 +375,8 @@ def _resume_guest(
     release = SetHolds(order.vm, epoch, without_hold(context.holds, Hold.ATTEMPT))
     if missing is None:
         return Resuming(ended, epoch, now), (release,)
-    state = Resuming(
-        ended, epoch, now, FetchProgress(missing.pages, awaits_late=not missing.has_late)
-    )
+    fetch = FetchProgress(missing.pages, progress_s=now, awaits_late=not missing.has_late)
+    state = Resuming(ended, epoch, now, fetch)
     fetch_pages = FetchPages(order.attempt)
     return state, (release, fetch_pages) if missing.has_late else (fetch_pages,)
 

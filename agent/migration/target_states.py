@@ -28,9 +28,10 @@ from agent.migration.context import (
     VmLost,
     render_mermaid,
 )
+from agent.migration.dialing import PEER_TIMEOUT_S
 from agent.migration.postcopy.events import PostcopyTargetEvent
 from agent.migration.reconnect_events import ConnectionBroken, SourceReconnected
-from protocol.messages import AttemptAbandoned, Decided, DeviceState, Ended
+from protocol.messages import AttemptAbandoned, Decided, DeviceState, Ended, RoundRecord
 from protocol.names import Epoch, Step
 
 
@@ -137,15 +138,19 @@ class Prepared:
 class FetchProgress:
     """Progress of fetching the missing pages.
 
-    `awaits_late`: the guest cannot resume until the final set of missing pages is known.
-    `broken_s`: when the connection to the source was lost. `has_left`: the source's incarnation is
-    no longer in the view.
+    `progress_s`: when a page last arrived, or else when the fetch began. `awaits_late`: the guest
+    cannot resume until the final set of missing pages is known. `is_broken`: there is no connection
+    to the source. `has_left`: the source's incarnation is no longer in the view. `record` and
+    `has_long_wait` are those of the latest `FetchProgressed`.
     """
 
     left_pages: int
+    progress_s: float
     awaits_late: bool = False
-    broken_s: float | None = None
+    is_broken: bool = False
     has_left: bool = False
+    record: RoundRecord | None = None
+    has_long_wait: bool = False
     is_done: bool = False
 
 
@@ -271,6 +276,15 @@ def reconnect_timeout_s(limits: Limits) -> float:
     return 3 * limits.resume_grace_s
 
 
+def page_timeout_s(fetch: FetchProgress, limits: Limits) -> float:
+    """Return how long a post-copy waits for its next page.
+
+    Only pages count as a sign of life: a proxy or a frozen node's kernel keeps a connection open,
+    and a new connection may deliver nothing either.
+    """
+    return min(limits.pull_grace_s, PEER_TIMEOUT_S) if fetch.has_left else limits.pull_grace_s
+
+
 def deadline_s(state: State, limits: Limits) -> float:
     """Return the time at which waiting for the source times out in `state`, or infinity."""
     match state:
@@ -278,10 +292,8 @@ def deadline_s(state: State, limits: Limits) -> float:
             return since_s + limits.listen_max_s
         case AwaitingSource(since_s):
             return since_s + reconnect_timeout_s(limits)
-        case Resuming(fetch=FetchProgress(broken_s=float(since_s), is_done=False)):
-            return since_s + limits.pull_grace_s
-        case FetchingPages(fetch=FetchProgress(broken_s=float(since_s))):
-            return since_s + limits.pull_grace_s
+        case Resuming(fetch=FetchProgress(is_done=False) as fetch) | FetchingPages(fetch=fetch):
+            return fetch.progress_s + page_timeout_s(fetch, limits)
     return float("inf")
 
 
@@ -325,7 +337,7 @@ _FORWARD = (
         for on in (
             "PostcopyDisconnected: permanently",
             "PeerLeft: unreachable",
-            "DeadlinePassed: source unreachable",
+            "DeadlinePassed: no page arrives",
         )
     ),
     ("FetchingPages", "PostcopyDone", "Done"),

@@ -4,7 +4,9 @@ Orders that name a stale epoch are rejected here.
 """
 
 import enum
+from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
+from types import MappingProxyType
 
 from agent.actions import Action, CreateVm, DestroyVm, KeptGuest, Log, ResumeKept, SetHolds
 from agent.events import (
@@ -75,14 +77,14 @@ class VmRecord:
 
     _last_report: tuple[object, VmReport] | None = field(default=None, compare=False, repr=False)
 
-    def report(self, has_lease: bool) -> VmReport:
+    def report(self, has_lease: bool, awaited_source: str = "") -> VmReport:
         """Return the VM's report. An unchanged report is the same object, so cheap to compare."""
         # A paused guest counts as online, which a kept one is not until its disks are open.
         holds = Hold.NONE if self.phase is Phase.CREATING else self.holds
         if not has_lease:
             holds = with_hold(holds, Hold.LEASE)
         values = self.epoch, self.running, holds, self.steps, self.dirty_bytes_per_s, self.guest
-        causes = self.disk_full, self.lost_volume
+        causes = self.disk_full, self.lost_volume, awaited_source
         if self._last_report is None or self._last_report[0] != (values, causes):
             report = VmReport(
                 vm=self.vm,
@@ -94,6 +96,7 @@ class VmRecord:
                 guest=self.guest,
                 disk_full=self.disk_full,
                 lost_volume=self.lost_volume,
+                awaited_source=awaited_source,
             )
             self._last_report = (values, causes), report
         return self._last_report[1]
@@ -464,10 +467,12 @@ class VmRegistry:
 
     # ---- reports
 
-    def reports(self, has_lease: bool) -> tuple[VmReport, ...]:
+    def reports(
+        self, has_lease: bool, awaited_sources: Mapping[VmName, str] = MappingProxyType({})
+    ) -> tuple[VmReport, ...]:
         """Report the VMs that this node owns, which excludes incoming migrations."""
         return tuple(
-            record.report(has_lease)
+            record.report(has_lease, awaited_sources.get(record.vm, ""))
             for record in map(self.vms.__getitem__, sorted(self.vms))
             if record.phase is not Phase.RESERVED
         )

@@ -413,10 +413,13 @@ def _time_parts(record: "Attempt") -> list[str]:
 def reconnect_note(row: "Round") -> str:
     """Describe how a round resumed after its connection was lost."""
     times = "once" if row["resumed"] == 1 else f"{row['resumed']} times"
-    return (
-        f"Round {row['round']}: the connection was lost {times}; copying resumed over "
-        f"{text(row['resumed_over'])} after {format_ms(row['stood_s'])}. The guest kept running."
+    network = f" over {text(row['resumed_over'])}" if row["resumed_over"] else ""
+    note = (
+        f"Round {row['round']}: the connection was lost {times}; copying resumed{network} after "
+        f"{format_ms(row['stood_s'])}."
     )
+    is_postcopy = row.get("guest_wait_s") is not None
+    return note if is_postcopy else f"{note} The guest kept running."
 
 
 def tracking_note(record: "Attempt") -> list[str]:

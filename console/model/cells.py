@@ -186,7 +186,8 @@ def vm_status(state: ClusterState, name: str) -> Cell:
     """Return a VM's state or, while it migrates, the progress."""
     migration = state.migrating.get(name)
     record = state.attempts.get(migration["attempt"]) if migration else None
-    if migration and not state.outcome(migration["attempt"]):
+    is_moving = migration and not state.outcome(migration["attempt"])
+    if migration and is_moving and name not in state.paused_critical:
         if migration["state"] == "Queued":
             return Cell("Migration queued", BUSY, "schedule")
         done = (progress.fraction(record) if record else None) or 0.0

@@ -227,7 +227,7 @@ def _role_entries(name: str) -> Iterator[Entry]:
 
 def migration(state: ClusterState, target: Target) -> Iterator[Entry]:
     is_active = any(str(row["attempt"]) == target.name for row in state.migrating.values())
-    if is_active and not state.outcome(int(target.name)):
+    if is_active and not state.attempts.get(int(target.name), {}).get("outcome"):
         yield request("Cancel", "POST", path("attempts", target.name, "cancel"), icon="close")
 
 

@@ -11,6 +11,7 @@ from console.model.state import ClusterState
 from console.model.targets import Target
 from protocol.api.attempts import Attempt
 from protocol.api.vms import Vm
+from protocol.migration_notes import is_fetching
 from protocol.migration_options import RATE_BYTES_PER_S_MIN
 from protocol.units import MB, format_duration, format_ms, plural
 
@@ -100,7 +101,11 @@ class Strip:
             done = (record and progress.fraction(record)) or 0.0
             title = f"Migrating {row['vm']} from {row['source']} to {row['target'] or 'any node'}"
             entries = menu(state, Target("migration", str(row["attempt"])))
-            yield row["attempt"], Note(BUSY, f"{done:.0%}: {doing}", entries, title), round(done, 3)
+            note = Note(BUSY, f"{done:.0%}: {doing}", entries, title)
+            if record and is_fetching(record) and row["vm"] in state.paused_critical:
+                waits = f"The guest stands still, and waits for its pages from {row['source']}."
+                note = Note(WARN, waits, entries, title)
+            yield row["attempt"], note, round(done, 3)
         if hidden := len(running[RUNNING_MAX:]):
             yield "more", Note(BUSY, f"And {plural(hidden, 'more migration')}."), None
         ended = sorted(number for number in self._seen if state.outcome(number))

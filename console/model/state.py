@@ -12,6 +12,7 @@ from protocol.api.attempts import Attempt, MigrationInStatus
 from protocol.api.groups import Group, GroupInStatus
 from protocol.api.nodes import Node, NodeInStatus
 from protocol.api.vms import Vm
+from protocol.migration_notes import is_fetching
 
 Data = dict[str, Any]
 _Named = TypeVar("_Named", bound=Mapping[str, Any])
@@ -170,8 +171,9 @@ class ClusterState:
             del self.attempts[number]
 
     def outcome(self, attempt: int) -> str | None:
+        """Return None also while a post-copy fetches its pages, which it can still lose."""
         record = self.attempts.get(attempt)
-        return record.get("outcome") if record else None
+        return record.get("outcome") if record and not is_fetching(record) else None
 
     def missing_attempts(self) -> set[int]:
         """Return the migrations whose first or final record the event stream has not delivered."""

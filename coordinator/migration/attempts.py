@@ -264,9 +264,14 @@ class Measurements:
     memory_lost: str = ""
     source_digest: bytes = b""
     target_digest: bytes = b""
+    fetched: RoundRecord | None = None
+    """The post-copy round as the target measured it. It counts unless the source reports it."""
 
     def merge_into(self, row: AttemptRow) -> AttemptRow:
         rounds = merge_rounds(row.rounds, self.rounds)
+        if self.fetched is not None and all(each.guest_wait_s is None for each in rounds):
+            number = rounds[-1].round + 1 if rounds else 0
+            rounds = (*rounds, replace(self.fetched, round=number))
         verified = joint_verdict(row.verified, self.verified)
         if self.source_digest and self.target_digest:
             verified = joint_verdict(verified, self.source_digest == self.target_digest)

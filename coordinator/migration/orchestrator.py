@@ -251,11 +251,17 @@ class Orchestrator(Component):
 
     def _merge_final_report(self, active: ActiveAttempt, ended: Ended) -> None:
         """Merge the measurements that the node deferred to keep them out of the blackout."""
+        if ended.is_source:
+            rounds = merge_rounds(active.measurements.rounds, ended.rounds)
+            active.measurements = replace(active.measurements, rounds=rounds)
+        elif ended.rounds:
+            fetched = ended.rounds[0]
+            self._record_step(active, Step.PULL, ago_s=fetched.seconds + fetched.stood_s)
+            active.measurements = replace(active.measurements, fetched=fetched)
         measurements = active.measurements
         active.measurements = replace(
             measurements,
             parts=(*measurements.parts, *ended.parts),
-            rounds=merge_rounds(measurements.rounds, ended.rounds),
             verified=joint_verdict(measurements.verified, ended.verified),
             reason=(ended.is_source and ended.stop_reason) or measurements.reason,
             memory_lost=measurements.memory_lost if ended.is_source else ended.stop_reason,
@@ -264,7 +270,7 @@ class Orchestrator(Component):
             target_digest=measurements.target_digest if ended.is_source else ended.digest,
         )
 
-    def _record_step(self, active: ActiveAttempt, step: Step) -> None:
+    def _record_step(self, active: ActiveAttempt, step: Step, ago_s: float = 0.0) -> None:
         """Advance the current step and record when it was first reported.
 
         In post-copy the last pages (S9) overlap the commit (S11), and do not move the step back.
@@ -273,7 +279,7 @@ class Orchestrator(Component):
             active.step = step
         measurements = active.measurements
         if step.value not in dict(measurements.steps):
-            mark = (step.value, self._context.state.now - active.began_at)
+            mark = (step.value, self._context.state.now - ago_s - active.began_at)
             active.measurements = replace(measurements, steps=(*measurements.steps, mark))
 
     def _hand_over_disks(self, row: AttemptRow, active: ActiveAttempt) -> None:

@@ -18,7 +18,7 @@ from coordinator.txn.state import CoreState
 from coordinator.vms.groups import group_state, reason, shown_group_state, vm_state
 from protocol.api.groups import GroupInStatus
 from protocol.api.vms import StoredVm
-from protocol.names import GroupState, Hold, Incarnation, NodeName, ResourceState, VmName
+from protocol.names import GroupState, Incarnation, NodeName, ResourceState, VmName
 
 DEFAULT_GROUP = GroupRow(VmName("any"))
 
@@ -164,9 +164,7 @@ class VmTable:
         if row is not None:
             group = state.cache.groups.get(name, DEFAULT_GROUP)
             shown, why, flags = vm_state(state, row), reason(row, group), group_flags(row, group)
-            has_fault = (
-                shown is ResourceState.ONLINE and Hold.FAULT in vm_activity(state, row).holds
-            )
+            has_fault = shown is ResourceState.ONLINE and vm_activity(state, row).is_critical
             if (
                 old
                 and old.row is row

@@ -40,6 +40,8 @@ class VmActivity(NamedTuple):
     holds: Hold = Hold.NONE
     guest: GuestReport | None = None
     pause_reason: str = ""
+    is_critical: bool = False
+    """The guest stands still because its disk fails, or because a post-copy's pages do not come."""
 
 
 def vm_activity(state: CoreState, row: VmRow) -> VmActivity:
@@ -51,15 +53,18 @@ def vm_activity(state: CoreState, row: VmRow) -> VmActivity:
         return VmActivity(shown, steps, dirty_bytes_per_s=None if row.live else 0.0)
     reports_rate = row.spec.guest is None  # a Linux guest's writes are tracked only on request
     lost = report.lost_volume and f"node {row.owner} cannot reach {report.lost_volume}"
-    reason = lost or report.disk_full
+    source = report.awaited_source
+    waits = source and f"its guest waits for memory pages from node {source}"
+    reason = lost or report.disk_full or waits
     return VmActivity(
         state=shown,
         steps=steps,
         dirty_bytes_per_s=report.dirty_bytes_per_s if reports_rate else None,
-        running=report.running,
+        running=report.running and not waits,
         holds=report.holds,
         guest=report.guest,
         pause_reason=reason,
+        is_critical=Hold.FAULT in report.holds or bool(waits),
     )
 
 
@@ -229,8 +234,10 @@ def _power_state(state: CoreState, row: VmRow, now: VmActivity) -> str:
             return "Saving" if saves_on_stop(row, state.cache.group(row.name)) else "Stopping"
         case ResourceState.OFFLINE | ResourceState.FAILED:
             return "Off" if row.spec.saved is None else "Saved"
-        case _ if holds & (Hold.FAULT | Hold.LEASE):
-            return "PausedCritical" if Hold.FAULT in holds else "Paused"
+        case _ if now.is_critical:
+            return "PausedCritical"
+        case _ if Hold.LEASE in holds:
+            return "Paused"
         case _ if row.paused:
             return "Pausing" if now.running else "Paused"
         case _ if Hold.SUSPEND in holds:

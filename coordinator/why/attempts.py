@@ -7,7 +7,7 @@ from coordinator.why.causes import Answer, Cause, Record, as_sentence, to_eviden
 from coordinator.why.durations import explain_duration
 from protocol.api.attempts import Attempt
 from protocol.event_ids import EventId
-from protocol.migration_notes import network_note
+from protocol.migration_notes import is_fetching, network_note
 
 PROBLEM_LEVELS = ("warning", "error", "critical")
 OUTCOME_PHRASES = {
@@ -49,8 +49,17 @@ def summarize(record: Attempt) -> str:
         where += f" to {record['target']}"
     trigger = record["because"] or "an operator requested it"
     subject = f"Migration {record['attempt']} of {record['vm']} {where}"
-    summary = f"{subject} {OUTCOME_PHRASES[record['outcome']]}; {trigger}."
+    summary = f"{subject} {_outcome_phrase(record)}; {trigger}."
     return f"{summary} {network_note(record)}".rstrip()
+
+
+def _outcome_phrase(record: Attempt) -> str:
+    """The outcome is "completed" from the commit on, but a post-copy can still go wrong."""
+    if record["memory_lost"]:
+        return "lost the guest's memory after the switchover"
+    if is_fetching(record):
+        return "has switched over, and is still fetching missing pages"
+    return OUTCOME_PHRASES[record["outcome"]]
 
 
 def explain_forecast(record: Attempt) -> Answer | None:
@@ -65,11 +74,11 @@ def explain_forecast(record: Attempt) -> Answer | None:
 
 
 def explain_outcome(record: Attempt, log: Sequence[Record]) -> Answer | None:
-    """Explain why the attempt did not complete, citing problems on both nodes.
+    """Explain why the attempt did not complete or lost its guest, citing problems on both nodes.
 
-    Return None if it did.
+    Return None if all went well.
     """
-    if record["outcome"] == "completed" or not record["reason"]:
+    if not record["memory_lost"] and (record["outcome"] == "completed" or not record["reason"]):
         return None
     ends = (record["source"], record["target"])
     problems = tuple(
@@ -80,6 +89,9 @@ def explain_outcome(record: Attempt, log: Sequence[Record]) -> Answer | None:
         and event["node"] in (None, *ends)
         and event["group"] in (None, record["vm"])
     )
+    if record["memory_lost"]:
+        loss = Cause("memory-lost", as_sentence(record["memory_lost"]), evidence=problems)
+        return Answer("outcome", f"It {_outcome_phrase(record)}.", (loss,))
     summary = f"It {OUTCOME_PHRASES[record['outcome']]}." if record["outcome"] else "It is queued."
     cause = Cause(record["outcome"] or "queue", as_sentence(record["reason"]), evidence=problems)
     return Answer("outcome", summary, (cause,))

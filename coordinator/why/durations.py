@@ -27,6 +27,7 @@ from coordinator.why.rounds import (
 from protocol.api.attempts import Attempt
 from protocol.event_ids import EventId
 from protocol.messages import RoundRecord
+from protocol.migration_notes import is_fetching
 from protocol.names import PAGE_BYTES, Step
 from protocol.timestamps import in_steady_time, steady_at
 from protocol.units import format_duration, format_rate, format_size, plural
@@ -234,17 +235,31 @@ def _switchover_causes(record: Attempt, rounds: Rounds, log: Sequence[Record]) -
     else:
         yield Cause("blackout", f"The guest was paused, then resumed on {target}.", blackout_s)
     pulled_s = 0.0
-    if rounds.postcopy_round is not None:
-        pulled_s, fetched = (
-            rounds.postcopy_round.seconds,
-            format_size(rounds.postcopy_round.pages * PAGE_BYTES),
-        )
-        message = f"Post-copy fetched {fetched} while the guest ran on {target}."
-        yield Cause("pull", message, pulled_s, _page_wait_evidence(rounds.postcopy_round))
+    if (fetch := rounds.postcopy_round) is not None:
+        pulled_s = fetch.seconds + fetch.stood_s
+        yield from _postcopy_causes(record, fetch)
+    elif is_fetching(record) and record["live"] is not None:
+        fetching_s = record["live"]["seconds"] - record["steps"][Step.PULL.value]
+        yield Cause("pull", f"{target} is still fetching the missing pages.", fetching_s)
     if decided_at is not None and record["ended_at"] is not None:
         begun_s = sum(record["blackout"].get(part, 0.0) for part in AFTER_DECISION)
         cleaned_s = record["ended_at"] - decided_at - begun_s - pulled_s
-        yield Cause("cleaning", "Both nodes cleaned up.", cleaned_s)
+        message = "Both nodes cleaned up."
+        if record["memory_lost"]:
+            message = "The attempt stayed open until each node had given up or was removed."
+        yield Cause("cleaning", message, cleaned_s)
+
+
+def _postcopy_causes(record: Attempt, fetch: RoundRecord) -> Iterator[Cause]:
+    fetched = format_size(fetch.pages * PAGE_BYTES)
+    message = f"Post-copy fetched {fetched} while the guest ran on {record['target']}."
+    if record["memory_lost"]:
+        message = f"Post-copy fetched {fetched}, and then waited in vain for the rest."
+    yield Cause("pull", message, fetch.seconds, _page_wait_evidence(fetch))
+    if fetch.resumed:
+        breaks = plural(fetch.resumed, "time")
+        message = f"The post-copy connection broke {breaks}, and no page arrived meanwhile."
+        yield Cause("pull-broken", message, fetch.stood_s)
 
 
 def _page_wait_evidence(postcopy_round: RoundRecord) -> tuple[Evidence, ...]:

@@ -91,7 +91,8 @@ def explain_state(vm: Vm, node: Node | None, log: Sequence[Record]) -> Answer | 
     Return None if it appears to be running.
     """
     is_connected = node is None or node["connected"]
-    if vm["state"] == "Online" and is_connected and not vm["holds"]:
+    is_paused = bool(vm["holds"]) or vm["power_state"] == "PausedCritical"
+    if vm["state"] == "Online" and is_connected and not is_paused:
         return None
     newest = tuple(map(to_evidence, log[-1:]))
     if vm["state"] == "Unknown":

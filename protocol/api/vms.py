@@ -170,7 +170,8 @@ class Vm(StoredVm):
     power_state: Annotated[
         str,
         "Running, Off, Saved, Starting, Stopping, Saving, Pausing, Resuming, Paused (by a user, "
-        "or its node has no lease), PausedCritical (its disk fails) or Unknown",
+        "or its node has no lease), PausedCritical (its disk fails, or it waits for the pages of "
+        "a post-copy) or Unknown",
     ]
     uptime_s: Annotated[float | None, "null if it is off, or version 0.1.0 started it"]
     steps: Annotated[

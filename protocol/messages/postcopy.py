@@ -7,6 +7,7 @@ its first page. The bitmap of a large VM is split over several messages.
 from dataclasses import dataclass
 from typing import ClassVar
 
+from protocol.messages.reports import RoundRecord
 from protocol.names import AttemptId, ClusterId, Epoch, Incarnation, VmName
 
 
@@ -89,10 +90,8 @@ class PageRequest:
 class PagesComplete:
     """The target has all pages, which ends post-copy (S14).
 
-    The guest faulted on `awaited_pages` of them, with the given median and 99th percentile wait.
+    `record` has the times that the target measured, including all of the guest's waits.
     """
 
     attempt: AttemptId
-    awaited_pages: int = 0
-    median_wait_s: float = 0.0
-    p99_wait_s: float = 0.0
+    record: RoundRecord

@@ -44,6 +44,9 @@ class VmReport:
     lost_volume: str = field(default="", metadata={"optional": True})
     """The shared volume for which the guest is paused, because the node cannot use it."""
 
+    awaited_source: str = field(default="", metadata={"optional": True})
+    """In a post-copy, the node from which the guest has long been waiting for a page."""
+
 
 @dataclass(frozen=True, slots=True)
 class CachedImage:
@@ -400,7 +403,8 @@ class Ended(Header):
 
     The source also reports the result of memory verification, its rounds, why pre-copy stopped, and
     how long the guest kept running after pre-copy while no coordinator was available. The target
-    sets `stop_reason` only if it lost the guest after the commit.
+    sets `stop_reason` only if it lost the guest after the commit. Its only round is that of a
+    post-copy, as it measured it and without a number.
     """
 
     attempt: AttemptId

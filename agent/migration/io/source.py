@@ -620,7 +620,7 @@ class Source:
         `PostcopyServed` follows if the target survives.
         """
         if (postcopy := self._attempts[attempt].postcopy) is not None:
-            postcopy.report_state()
+            postcopy.on_committed()
 
     # ---- The memory map
 

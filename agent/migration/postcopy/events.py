@@ -48,7 +48,8 @@ class SendLatePages:
 class ServePages:
     """Report the post-copy connection's state and its changes (S14), until `PostcopyServed`.
 
-    Page requests are served even before this action.
+    Page requests are served even before this action. From now on, a target that neither asks for
+    pages nor confirms them for `PEER_TIMEOUT_S` counts as disconnected, and is dialled again.
     """
 
     attempt: AttemptId
@@ -87,7 +88,8 @@ class FinishDiscard:
 class FetchPages:
     """Fetch all missing pages (S14), starting with those that the guest is blocked on.
 
-    Reports `PostcopyConnected` and `PostcopyDisconnected`, and completes with `PostcopyDone`.
+    Reports `PostcopyConnected`, `PostcopyDisconnected` and `FetchProgressed`, and completes with
+    `PostcopyDone`.
     """
 
     attempt: AttemptId
@@ -155,6 +157,17 @@ class PostcopyDisconnected:
 
 
 @dataclass(frozen=True, slots=True)
+class FetchProgressed:
+    """Target: the figures so far. It is repeated at a fixed interval, also if no page arrives."""
+
+    attempt: AttemptId
+    left_pages: int
+    record: RoundRecord
+    has_long_wait: bool = False
+    """The guest has been blocked on one page for `LONG_WAIT_S` or longer."""
+
+
+@dataclass(frozen=True, slots=True)
 class PostcopyServed:
     """Source: the target has all pages. `record` describes what was sent."""
 
@@ -173,6 +186,8 @@ class PostcopyDone:
     stale_pages: int = 0
     """The pages that could not be installed, because others were in their place."""
 
+    record: RoundRecord | None = None
+
 
 @dataclass(frozen=True, slots=True)
 class PeerLeft:
@@ -187,7 +202,13 @@ class Superseded:
 
 
 AfterCommit = (
-    PostcopyConnected | PostcopyDisconnected | PostcopyServed | PostcopyDone | PeerLeft | Superseded
+    PostcopyConnected
+    | PostcopyDisconnected
+    | FetchProgressed
+    | PostcopyServed
+    | PostcopyDone
+    | PeerLeft
+    | Superseded
 )
 PostcopySourceEvent = (
     DiscardBitmapReady
@@ -202,6 +223,7 @@ PostcopyTargetEvent = (
     | LatePagesArrived
     | PostcopyConnected
     | PostcopyDisconnected
+    | FetchProgressed
     | PostcopyDone
     | PeerLeft
     | Superseded
@@ -212,6 +234,7 @@ PostcopyEvent = (
     | LatePagesArrived
     | PostcopyConnected
     | PostcopyDisconnected
+    | FetchProgressed
     | PostcopyServed
     | PostcopyDone
 )

@@ -1,4 +1,4 @@
-"""What a post-copy source derives from the target's receipts: its window, and the guest's waits.
+"""What a post-copy source derives from the target's receipts: its window.
 
 A faulted page queues behind every page in flight, whether in a socket, a proxy or a switch. So the
 source keeps only a little more in flight than the bandwidth-delay product, much as BBR does, and
@@ -10,15 +10,20 @@ target sends one for the late pages, and then one for each batch.
 
 import math
 from collections import deque
-from collections.abc import Iterable
 from dataclasses import dataclass
 
-from agent.memory.page_runs import Pages
 from protocol.errors import BadBatch
 from protocol.names import PAGE_BYTES
 
 ROUND_TRIPS = 1.5
-"""The window in round trips. The excess lets it grow, and absorbs jitter."""
+"""The window in round trips while the rate grows. The excess lets it grow, and absorbs jitter."""
+
+STEADY_EXCESS_MAX_S = 0.0035
+"""The most of that excess that is kept at a steady rate, since a faulted page waits behind it."""
+
+GROWTH_GAIN = 1.25
+GROWTH_ROUND_TRIPS = 4
+"""The rate counts as growing for this many round trips after it has risen by `GROWTH_GAIN`."""
 
 QUEUE_S = 0.003
 """Added to the window, so that a short link stays busy while either end waits for a CPU."""
@@ -46,6 +51,10 @@ The first ones have the longest queue. A rate taken with a short one would hide 
 
 BATCHES_PER_WINDOW = 3
 BATCH_PAGES_MIN = 2
+WINDOW_PAGES_MIN = BATCHES_PER_WINDOW * BATCH_PAGES_MIN
+BATCHED_DELAY_MAX_S = 0.006
+"""A longer link gets more batches instead of larger ones, behind which a faulted page waits."""
+
 SAMPLES = 32
 
 BURST_GAIN = 4
@@ -59,6 +68,10 @@ INITIAL_PAGES_PER_S = 125_000_000 / PAGE_BYTES
 INITIAL_ROUND_TRIPS = 16
 """The rate that is assumed, and for how long: at first, receipts show only TCP's slow start."""
 
+INITIAL_WINDOW_PAGES = 256
+INITIAL_GAIN = 3
+"""Beyond that many pages, the first window is at most this many times what the link has shown."""
+
 INITIAL_BATCH_PAGES_MAX = 32
 """That first window has small batches, so that even a very slow link soon returns a receipt."""
 
@@ -69,7 +82,7 @@ PROBE_INTERVAL_ROUND_TRIPS = 50
 
 @dataclass(frozen=True, slots=True)
 class _Batch:
-    numbers: Pages
+    pages: int
     sent_at: float
     in_flight_pages: int
     """The pages that were in flight when it was sent, including its own."""
@@ -118,6 +131,8 @@ class SendWindow:
 
         self._rates: deque[float] = deque(maxlen=SAMPLES)
         self._pages_per_s = 0.0
+        self._plateau_pages_per_s = 0.0
+        self._grew_at = -math.inf
         self._bursts_pages = deque([0], maxlen=SAMPLES)
         self._first_sent_at = math.inf
         self._probed_at = -math.inf
@@ -139,29 +154,40 @@ class SendWindow:
         host_delay_s = min(self._round_trip_s, HOST_DELAY_MAX_S)
         queue_pages = self._pages_per_s * (QUEUE_S + ROUND_TRIPS * host_delay_s)
         queue_pages += BURST_GAIN * sum(self._bursts_pages) / SAMPLES
-        window_pages = self._pages_per_s * ROUND_TRIPS * (self._round_trip_s - host_delay_s)
-        window_pages += queue_pages * (1.0 if self._queue is None else self._queue.share)
-        window_pages = max(window_pages, BATCHES_PER_WINDOW * BATCH_PAGES_MIN)
-        batch_pages = window_pages / BATCHES_PER_WINDOW
+        link_delay_s = self._round_trip_s - host_delay_s
+        excess_s = (ROUND_TRIPS - 1) * link_delay_s
+        if self._received_at - self._grew_at > GROWTH_ROUND_TRIPS * self._round_trip_s:
+            excess_s = min(excess_s, STEADY_EXCESS_MAX_S)
+        queue_pages *= 1.0 if self._queue is None else self._queue.share
+        link_s = link_delay_s + excess_s
+        window_pages = max(self._pages_per_s * link_s + queue_pages, WINDOW_PAGES_MIN)
+        batched_pages = self._pages_per_s * min(link_s, BATCHED_DELAY_MAX_S) + queue_pages
+        batch_pages = max(batched_pages, WINDOW_PAGES_MIN) / BATCHES_PER_WINDOW
         if self._received_at - self._first_sent_at < INITIAL_ROUND_TRIPS * self._round_trip_s:
-            window_pages = max(window_pages, INITIAL_PAGES_PER_S * ROUND_TRIPS * self._round_trip_s)
+            window_pages = max(window_pages, self._initial_window_pages)
             batch_pages = max(batch_pages, min(INITIAL_BATCH_PAGES_MAX, window_pages / SAMPLES))
         return min(pages_max, int(batch_pages)) if self._in_flight_pages < window_pages else 0
 
-    def on_sent(self, numbers: Pages, now: float) -> None:
+    @property
+    def _initial_window_pages(self) -> float:
+        assumed_pages = INITIAL_PAGES_PER_S * ROUND_TRIPS * self._round_trip_s
+        shown_pages = self._rates[-1] * self._round_trip_s if self._rates else 0.0
+        return min(assumed_pages, max(INITIAL_WINDOW_PAGES, INITIAL_GAIN * shown_pages))
+
+    def on_sent(self, pages: int, now: float) -> None:
         self._first_sent_at = min(self._first_sent_at, now)
         is_probe = self.is_started and self._is_probe_due and self._is_drained
         if is_probe:
             self._probed_at = now
-        self._in_flight_pages += len(numbers)
-        self._batches.append(_Batch(numbers, now, self._in_flight_pages, is_probe))
+        self._in_flight_pages += pages
+        self._batches.append(_Batch(pages, now, self._in_flight_pages, is_probe))
 
-    def on_receipt(self, now: float) -> Pages:
-        """Return the pages that have arrived. Raises `BadBatch` if none were in flight."""
+    def on_receipt(self, now: float) -> int:
+        """Return how many pages have arrived. Raises `BadBatch` if none were in flight."""
         if not self._batches:
             raise BadBatch("received a receipt for a batch that was not sent")
         batch = self._batches.popleft()
-        pages = len(batch.numbers)
+        pages = batch.pages
         self._in_flight_pages -= pages
         is_burst = (now - self._received_at) * self._pages_per_s < pages / 2
         self._bursts_pages.append(self._bursts_pages[-1] + pages if is_burst else 0)
@@ -175,15 +201,27 @@ class SendWindow:
             self._rates.append(batch.in_flight_pages / latency_s)
             # Not the maximum: after a pause, a shaper lets a burst pass at any speed.
             self._pages_per_s = sorted(self._rates)[len(self._rates) * 3 // 4]
+            self._note_growth(now)
         if self._queue is None:
             self._queue = QueueShare(now)
         else:
             self._queue.on_receipt(pages, self._round_trip_s, now)
-        return batch.numbers
+        return pages
+
+    def _note_growth(self, now: float) -> None:
+        if self._pages_per_s > GROWTH_GAIN * self._plateau_pages_per_s:
+            self._plateau_pages_per_s = self._pages_per_s
+            self._grew_at = now
+        else:
+            self._plateau_pages_per_s = min(self._plateau_pages_per_s, self._pages_per_s)
+
+    @property
+    def awaits_receipt(self) -> bool:
+        return self.is_started and bool(self._batches)
 
     def silent_s(self, now: float) -> float:
         """Return for how long a receipt has been due."""
-        if not (self.is_started and self._batches):
+        if not self.awaits_receipt:
             return 0.0
         return now - max(self._received_at, self._batches[0].sent_at)
 
@@ -200,34 +238,3 @@ class SendWindow:
     def _is_drained(self) -> bool:
         """A guest that keeps faulting always has a page in flight, so that does not count."""
         return self._in_flight_pages <= BATCH_PAGES_MIN
-
-
-class GuestWaits:
-    """Adds up the time in which the guest waited for at least one page.
-
-    A page's request and its receipt take the same path, so they arrive as far apart as they left.
-    """
-
-    def __init__(self) -> None:
-        self.total_s = 0.0
-        self._awaited: set[int] = set()
-        self._counted_until = 0.0
-
-    def on_request(self, pages: Iterable[int], now: float) -> None:
-        self._count(now)
-        self._awaited.update(pages)
-
-    def on_receipt(self, numbers: Pages, now: float) -> None:
-        self._count(now)
-        if self._awaited:
-            self._awaited.difference_update(numbers.tolist())
-
-    def on_reconnect(self, now: float) -> None:
-        """Forget the requests: receipts may be lost, and the target repeats the open ones."""
-        self._count(now)
-        self._awaited.clear()
-
-    def _count(self, now: float) -> None:
-        if self._awaited:
-            self.total_s += now - self._counted_until
-        self._counted_until = now

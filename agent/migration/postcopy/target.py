@@ -10,6 +10,7 @@ from typing import TypeGuard
 from agent.actions import Action, CloseAttempt, DigestMemory, SendToCoordinator, SetHolds
 from agent.migration.context import DeadlinePassed, NodeContext
 from agent.migration.postcopy.events import (
+    FetchProgressed,
     LatePagesArrived,
     LoseVm,
     PeerLeft,
@@ -31,9 +32,10 @@ from agent.migration.target_states import (
     Resuming,
     State,
     StepResult,
+    page_timeout_s,
 )
 from agent.vm.holds import without_hold
-from protocol.messages import BlackoutPart, Ended, Reserve
+from protocol.messages import BlackoutPart, Ended, Reserve, RoundRecord
 from protocol.names import Hold
 from protocol.units import plural
 
@@ -67,7 +69,7 @@ def _on_late_pages(
     """Resume the guest when the late pages (S9) arrive after the commit."""
     assert state.fetch is not None
     ended = replace(state.ended, parts=(BlackoutPart("last pages", max(0.0, now - state.since_s)),))
-    fetch = replace(state.fetch, left_pages=pages, awaits_late=False)
+    fetch = replace(state.fetch, left_pages=pages, progress_s=now, awaits_late=False)
     release = SetHolds(order.vm, state.epoch, without_hold(context.holds, Hold.ATTEMPT))
     return Resuming(ended, state.epoch, now, fetch), (release,)
 
@@ -87,11 +89,14 @@ def step_fetching(
             return replace(state, ended=ended, fetch=replace(fetch, is_done=True)), ()
         case PostcopyDone():
             return _finish(_with_result(ended, event), order)
+        case FetchProgressed(_, left_pages, record, has_long_wait):
+            fetch = _with_left_pages(fetch, left_pages, now)
+            fetch = replace(fetch, record=record, has_long_wait=has_long_wait)
+            return replace(state, fetch=fetch), ()
         case PostcopyConnected():
-            return replace(state, fetch=replace(fetch, broken_s=None)), ()
-        case PostcopyDisconnected(_, reason, is_final, left):
-            since_s = now if fetch.broken_s is None else fetch.broken_s
-            fetch = replace(fetch, left_pages=left, broken_s=since_s)
+            return replace(state, fetch=replace(fetch, is_broken=False)), ()
+        case PostcopyDisconnected(_, reason, is_final, left_pages):
+            fetch = replace(_with_left_pages(fetch, left_pages, now), is_broken=True)
             if is_final or fetch.has_left:
                 return _fail_vm(state, fetch, reason, ended, order)
             return replace(state, fetch=fetch), ()
@@ -99,18 +104,35 @@ def step_fetching(
             # The source may only be cut off from the coordinator, and the pages that it sends are
             # valid.
             fetch = replace(fetch, has_left=True)
-            if fetch.broken_s is not None:
+            if fetch.is_broken:
                 return _fail_vm(state, fetch, reason, ended, order)
             return replace(state, fetch=fetch), ()
-        case DeadlinePassed() if fetch.broken_s is not None:
-            reason = f"it was unreachable for {context.limits.pull_grace_s:g} s."
-            return _fail_vm(state, fetch, reason, ended, order)
+        case DeadlinePassed():
+            reason = f"no page arrived for {page_timeout_s(fetch, context.limits):g} s"
+            if fetch.has_left:
+                reason = f"node {order.source.node} was removed from the cluster, and {reason}"
+            return _fail_vm(state, fetch, f"{reason}.", ended, order)
     return state, ()
+
+
+def is_guest_stalled(state: State) -> bool:
+    """Return whether the guest has long been waiting for a page."""
+    return isinstance(state, FetchingPages) and state.fetch.has_long_wait
+
+
+def _with_left_pages(fetch: FetchProgress, left_pages: int, now: float) -> FetchProgress:
+    progress_s = now if left_pages < fetch.left_pages else fetch.progress_s
+    return replace(fetch, left_pages=left_pages, progress_s=progress_s)
 
 
 def _with_result(ended: Ended, done: PostcopyDone) -> Ended:
     verified = False if done.stale_pages else ended.verified
-    return replace(ended, digest=done.digest, verified=verified)
+    return replace(_with_record(ended, done.record), digest=done.digest, verified=verified)
+
+
+def _with_record(ended: Ended, record: RoundRecord | None) -> Ended:
+    """Add the target's own figures, since the source may never report the round."""
+    return ended if record is None else replace(ended, rounds=(record,))
 
 
 def _finish(ended: Ended, order: Reserve, *actions: Action) -> StepResult:
@@ -125,6 +147,5 @@ def _fail_vm(
         f"Lost the source with {plural(fetch.left_pages, 'page')} still missing ({reason}) The "
         f"memory of {order.vm} is lost."
     )
-    return _finish(
-        replace(ended, stop_reason=message), order, LoseVm(order.vm, state.epoch, message)
-    )
+    ended = replace(_with_record(ended, fetch.record), stop_reason=message)
+    return _finish(ended, order, LoseVm(order.vm, state.epoch, message))

@@ -81,7 +81,7 @@ class _StatusFields(BaseModel):
     out_of_space: list[str] = Field(description="cause and remedy, if the store or a disk is full")
     isolation_waits: list[IsolationWait] = Field(description="VMs that wait for an isolated node")
     critical_pauses: list[Waiting] = Field(
-        description="the first 20 VMs that their storage has paused, and why"
+        description="the first 20 VMs that their storage or a post-copy has paused, and why"
     )
     available: list[str] = Field(description="connected nodes that belong to no cluster")
     view: dict[str, Any] | None

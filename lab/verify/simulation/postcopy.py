@@ -85,7 +85,7 @@ class SimPostcopy:
     def _serve(self, action: ServePages) -> None:
         source = self._ends.get(action.attempt)
         if isinstance(source, PostcopySource):
-            self._agent.call_later(0.0, source.report_connection)
+            self._agent.call_later(0.0, source.on_committed)
 
     def _end_guest(self, action: StopWorker) -> None:
         worker = self._agent.vms.worker(action.vm)

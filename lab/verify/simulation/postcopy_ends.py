@@ -6,6 +6,7 @@ wave inconsistent, which the checker detects.
 
 import abc
 from collections.abc import Callable
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -13,16 +14,18 @@ import numpy as np
 from agent import actions
 from agent.events import Event
 from agent.memory.page_runs import runs_from_map
-from agent.migration.dialing import RETRY_INTERVAL_S
+from agent.migration.dialing import PEER_TIMEOUT_S, RETRY_INTERVAL_S
 from agent.migration.postcopy import wire
 from agent.migration.postcopy.events import (
     DiscardBitmapReady,
+    FetchProgressed,
     LatePagesArrived,
     PostcopyConnected,
     PostcopyDisconnected,
     PostcopyDone,
     PostcopyServed,
 )
+from agent.migration.postcopy.fetch_meter import REPORT_INTERVAL_S, FetchMeter
 from agent.migration.postcopy.scheduler import PageScheduler
 from lab.verify.simulation.guest import SimWorker
 from lab.verify.simulation.migration import set_bits, take_dirty
@@ -37,6 +40,8 @@ POISON = -1_000_000
 POLL_INTERVAL_S = 0.05
 """Interval at which a guest with missing pages is advanced, so that it raises its page faults."""
 
+SILENCE_CHECK_INTERVAL_S = 1.0
+
 ALWAYS_SENT = 1
 """Bitmask of page 0, the registers, which is always sent during switchover."""
 
@@ -50,6 +55,10 @@ class PostcopyEnd(abc.ABC):
         self.worker = worker
         self.is_open = True
         self.link: tuple[Link, LinkEnd] | None = None
+
+    @property
+    def now(self) -> float:
+        return self.agent.cluster.world.now
 
     def new_end(self) -> LinkEnd:
         """Create the end of a new connection, and close the previous connection."""
@@ -106,7 +115,9 @@ class PostcopySource(PostcopyEnd):
         """Bitmask of the pages that the target was told to discard."""
 
         self._late: tuple[tuple[tuple[int, int], ...], int] | None = None
-        self._began_s = 0.0
+        self._active_at = 0.0
+        """When a message last arrived or a page left. The simulated target sends no receipts."""
+
         self._order = PageScheduler(len(worker.pages), push_pages=1)
         self._generation = 0
         self._connect()
@@ -127,6 +138,7 @@ class PostcopySource(PostcopyEnd):
     def attach(self, link: Link, end: LinkEnd) -> None:
         """Adopt a new connection. The core learns of it later, in `on_accepted`."""
         self.link = (link, end)
+        self._active_at = self.now
         self._order.reset()
         if self._late is not None:
             self.send("late", *self._late)
@@ -161,26 +173,36 @@ class PostcopySource(PostcopyEnd):
         if self.link is not None:
             self.feed(PostcopyConnected(self.attempt))
 
-    def report_connection(self) -> None:
+    def on_committed(self) -> None:
         error = PostcopyDisconnected(self.attempt, "the target is not connected.")
         self.feed(error if self.link is None else PostcopyConnected(self.attempt))
+        self.agent.call_later(PEER_TIMEOUT_S, self.check_silence)
+
+    def check_silence(self) -> None:
+        """Give up a connection on which the target neither asks for pages nor ends the transfer."""
+        if not self.is_open:
+            return
+        if self.link is not None and self.now - self._active_at >= PEER_TIMEOUT_S:
+            reason = f"the target did not answer for {PEER_TIMEOUT_S} s."
+            self.link[0].close(self.link[1], reason)
+            self.on_broken(reason)
+        self.agent.call_later(SILENCE_CHECK_INTERVAL_S, self.check_silence)
 
     def on_message(self, message: Any) -> None:
+        self._active_at = self.now
         match message:
             case ("lacking", tuple(pages)):
                 missing = np.zeros(len(self.worker.pages), np.bool_)
                 missing[list(pages)] = True
                 for part in wire.request_messages(self.attempt, runs_from_map(missing)):
                     self._order.add_bitmap(part.first, part.bitmap, part.is_last)
-                if not self._generation:
-                    self._began_s = self.agent.cluster.world.now
                 self._generation += 1
                 self._push(self._generation)
             case ("wanted", int(page)):
                 self._order.add_faults([page])
-            case ("complete",):
-                elapsed_s = self.agent.cluster.world.now - self._began_s
-                record = RoundRecord(self.round, self.sent, 0, self.sent * PAGE_BYTES, elapsed_s, 0)
+            case ("complete", RoundRecord() as fetched):
+                sent_bytes = self.sent * PAGE_BYTES
+                record = replace(fetched, round=self.round, pages=self.sent, wire_bytes=sent_bytes)
                 self.feed(PostcopyServed(self.attempt, record))
             case ("over", str(reason)):
                 self.feed(PostcopyDisconnected(self.attempt, reason, is_final=True))
@@ -195,6 +217,7 @@ class PostcopySource(PostcopyEnd):
             return
         for page in self._order.take().tolist():
             self.sent += 1
+            self._active_at = self.now
             self.send("page", page, self.worker.pages[page])
         self.agent.call_later(1 / self.agent.cluster.current_pages_per_s(), self._push, generation)
 
@@ -211,6 +234,7 @@ class PostcopyTarget(PostcopyEnd):
     def __init__(self, agent: "SimAgent", attempt: AttemptId, worker: SimWorker) -> None:
         super().__init__(agent, attempt, worker)
         self.has_begun = self.has_late = False
+        self._meter = FetchMeter()
 
     @property
     def missing_count(self) -> int:
@@ -223,13 +247,14 @@ class PostcopyTarget(PostcopyEnd):
 
     def attach(self, link: Link, end: LinkEnd) -> None:
         self.link = (link, end)
+        self._meter.on_connected()
         if self.has_begun:
             self.feed(PostcopyConnected(self.attempt))
             self._request_missing()
 
     def start(self) -> None:
         self.has_begun = True
-        self.worker.on_missing = lambda page: self.send("wanted", page)
+        self.worker.on_missing = self._on_fault
         if self.link is None:
             self.feed(
                 PostcopyDisconnected(
@@ -238,19 +263,37 @@ class PostcopyTarget(PostcopyEnd):
             )
         else:
             self.feed(PostcopyConnected(self.attempt))
-            self._request_missing()
+        self._request_missing()
         self._poll_guest()
+        self.agent.call_later(REPORT_INTERVAL_S, self._report_progress)
+
+    def _on_fault(self, page: int) -> None:
+        self._meter.on_faults([page], self.now)
+        self.send("wanted", page)
+
+    def _report_progress(self) -> None:
+        if self.is_open:
+            record, has_long_wait = (
+                self._meter.record(self.now),
+                self._meter.has_long_wait(self.now),
+            )
+            self.feed(FetchProgressed(self.attempt, self.missing_count, record, has_long_wait))
+            self.agent.call_later(REPORT_INTERVAL_S, self._report_progress)
 
     def _request_missing(self) -> None:
         """Request the missing pages, once the final list of them has arrived."""
-        if self.has_late and self.worker.missing:
+        if not self.has_late:
+            return
+        self._meter.start(self.now)
+        if self.worker.missing:
             self.send("lacking", tuple(set_bits(self.worker.missing)))
         self._end_if_complete()
 
     def _end_if_complete(self) -> None:
         if self.has_begun and self.has_late and not self.worker.missing:
-            self.send("complete")
-            self.feed(PostcopyDone(self.attempt))
+            record = self._meter.record(self.now)
+            self.send("complete", record)
+            self.feed(PostcopyDone(self.attempt, record=record))
 
     def _poll_guest(self) -> None:
         if self.is_open and self.worker.alive and self.worker.missing:
@@ -281,6 +324,7 @@ class PostcopyTarget(PostcopyEnd):
         self.worker.advance()
         self.worker.pages[page] = content
         self.worker.missing &= ~(1 << page)
+        self._meter.on_pages(np.array([page]), PAGE_BYTES, self.now)
         if not self.worker.missing:
             self.worker.origin = None
             self.agent.cluster.checker.check_memory(self.worker)  # check the complete memory

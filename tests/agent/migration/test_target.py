@@ -33,6 +33,7 @@ from agent.events import (
 )
 from agent.migration.context import DeadlinePassed, LeaderConnected, VmLost, build_gave_up
 from agent.migration.postcopy.events import (
+    FetchProgressed,
     LatePagesArrived,
     PagesDiscarded,
     PeerLeft,
@@ -79,6 +80,7 @@ from protocol.messages import (
     Reserved,
     RoundEnded,
     RoundReceived,
+    RoundRecord,
     StateReceived,
     StopDecided,
     StorageOpened,
@@ -102,11 +104,11 @@ from tests.support.agent.migration_target import (
 BLIND = replace(ORDER, verify=Verify.OFF)
 UNCOMPARED = DeviceState(A, VM, E, 1, 77, b"", with_storage=True)
 PULLS = [
-    FetchProgress(60),
-    FetchProgress(60, awaits_late=True),
-    FetchProgress(60, broken_s=1.0),
-    FetchProgress(60, has_left=True),
-    FetchProgress(60, is_done=True),
+    FetchProgress(60, 1.0),
+    FetchProgress(60, 1.0, awaits_late=True),
+    FetchProgress(60, 1.0, is_broken=True),
+    FetchProgress(60, 1.0, has_left=True),
+    FetchProgress(60, 1.0, is_done=True),
 ]
 TOLD = build_gave_up(ORDER, here(), Step.ROUND, "the source was lost")
 
@@ -182,6 +184,7 @@ EVENTS: list[Event] = [
     PostcopyConnected(A),
     PostcopyDisconnected(A, "it broke.", left_pages=7),
     PostcopyDisconnected(A, "it is gone.", is_final=True, left_pages=7),
+    FetchProgressed(A, 7, RoundRecord(0, 53, 0, 0, 1.0, 0)),
     PostcopyDone(A),
     PeerLeft("node a was removed"),
     Superseded(),

@@ -129,6 +129,18 @@ def test_result_leaves_the_strip_by_itself_unless_it_is_a_failure(outcome, left)
     assert len(titles(strip, state)) == left
 
 
+def test_post_copy_is_shown_as_running_until_its_pages_have_arrived() -> None:
+    strip, state = Strip(), cluster_state(migrations=[migration()])
+    fetching = {"outcome": "completed", "steps": {"S14": 1.0}, "memory_lost": ""}
+    state.set_attempt(attempt(1) | fetching)
+    assert titles(strip, state) == ["Migrating vm1 from node1 to node2"]
+
+    state.paused_critical = frozenset({"vm1"})
+
+    ((_, note, _),) = strip.notes(state, lambda *_: ())
+    assert "waits for its pages from node1" in note.text
+
+
 def test_strip_shows_a_migration_that_began_and_ended_between_two_redraws() -> None:
     strip, state = Strip(), cluster_state()
     assert titles(strip, state) == []

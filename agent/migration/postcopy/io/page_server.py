@@ -7,22 +7,25 @@ paused, and stopped after the commit.
 
 import contextlib
 import enum
+import math
 import select
 import socket
 import threading
 import time
 from collections.abc import Callable
+from dataclasses import replace
 
 import numpy as np
 
 from agent.memory.contents import find_zeros
 from agent.memory.io.guest_memory import VmMemory
 from agent.memory.page_runs import NO_PAGES, Pages, Runs, batches, union
+from agent.migration.dialing import PEER_TIMEOUT_S
 from agent.migration.postcopy import wire
 from agent.migration.postcopy.io.final_scan import FinalScan
-from agent.migration.postcopy.io.socket_options import PEER_TIMEOUT_S
-from agent.migration.postcopy.receipts import GuestWaits, SendWindow
+from agent.migration.postcopy.receipts import SendWindow
 from agent.migration.postcopy.scheduler import PageScheduler
+from agent.migration.postcopy.source import LATE_PAGES_BUDGET_S
 from agent.migration.stream.io.pages import allocate_buffer, gather
 from agent.migration.stream.token_bucket import TokenBucket, batch_pages
 from protocol.errors import BadBatch, ClusterError
@@ -39,6 +42,13 @@ from protocol.names import PAGE_BYTES, AttemptId
 
 PUSH_PAGES = 128
 """The most pages in a background batch. A slow link or a rate limit makes it smaller."""
+
+FAULT_CREDIT_BATCHES = 2
+"""Under a rate limit, faulted pages may run this many background batches ahead of it.
+
+So a single fault does not wait until the batch before it is paid for, but many cannot exceed the
+limit.
+"""
 
 _IDLE_POLL_MS = 200
 
@@ -68,15 +78,17 @@ class PageServer:
         self._buffer = allocate_buffer(wire.PAGES_MAX)
         self._push_pages_max = PUSH_PAGES
         self._window = SendWindow()
-        self._waiting = GuestWaits()
-        self._began_s: float | None = None
+        self._fault_credit_s = 0.0
+        self._is_fetching = False
         self._late_sent_at = 0.0
         self._late_s = 0.0
-        """How long the late pages took to arrive. They precede `_began_s`."""
+        """How long the late pages took to be confirmed."""
 
+        self._heard_at = 0.0
+        self._committed_at = math.inf
         self._sent = self._zero = self._wire_bytes = 0
         self._cpu_s = 0.0
-        self._waits = 0, 0.0, 0.0
+        self._fetched: RoundRecord | None = None
         self._lock = threading.Lock()
         self._sock: socket.socket | None = None
         self._late: wire.LatePages | None = None
@@ -84,6 +96,10 @@ class PageServer:
     def missing_pages(self) -> Runs | None:
         """Return the pages still to send, or None. Any thread may call it."""
         return self._scheduler.missing
+
+    def on_committed(self) -> None:
+        """Expect the target to ask for its pages from now on. Any thread may call it."""
+        self._committed_at = time.monotonic()
 
     def send_late_pages(self, scan: FinalScan) -> Runs:
         """Run the final scan and send the late pages, now and first on each later connection.
@@ -106,9 +122,11 @@ class PageServer:
         """Serve until the connection ends, `stop` is set or the socket is shut down."""
         self._scheduler.reset()
         self._window = SendWindow()
-        self._waiting.on_reconnect(time.monotonic())
+        self._heard_at = time.monotonic()
         self._push_pages_max = batch_pages(rate_bytes_per_s, PAGE_BYTES, PUSH_PAGES)
         self._bucket = TokenBucket(rate_bytes_per_s, time.monotonic())
+        credit_bytes = FAULT_CREDIT_BATCHES * self._push_pages_max * PAGE_BYTES
+        self._fault_credit_s = credit_bytes / rate_bytes_per_s if rate_bytes_per_s else 0.0
         began_s = time.thread_time()
         try:
             return self._serve(sock, stop)
@@ -130,19 +148,26 @@ class PageServer:
                     data = sock.recv(64 * 1024)
                     if not data:
                         return CloseReason.BROKEN, "the target closed the connection."
+                    self._heard_at = time.monotonic()
                     for message in reader.feed(data):
                         if (result := self._on_message(message)) is not None:
                             return result
-                elif self._began_s is None and self._is_vm_gone():
+                elif not self._is_fetching and self._is_vm_gone():
                     return CloseReason.OVER, "the VM no longer exists on the source."
-                elif self._window.silent_s(time.monotonic()) > PEER_TIMEOUT_S:
-                    # TCP would not notice: a proxy acknowledges the little that is in flight.
-                    raise TimeoutError(f"no page arrived for {PEER_TIMEOUT_S} s")
+                elif self._silent_s(time.monotonic()) > PEER_TIMEOUT_S:
+                    # TCP would not notice: a proxy or a frozen node's kernel still answers it.
+                    raise TimeoutError(f"the target did not answer for {PEER_TIMEOUT_S} s")
                 self._send_next(sock)
         except (OSError, ClusterError) as error:
             description = f"the post-copy connection broke: {error}."
             return self._read_final_message(sock, reader) or (CloseReason.BROKEN, description)
         return CloseReason.OVER, "the source ended the transfer."
+
+    def _silent_s(self, now: float) -> float:
+        """Return for how long the target has owed a receipt, its bitmap or its last message."""
+        if self._scheduler.remaining or self._window.awaits_receipt:
+            return self._window.silent_s(now)
+        return now - max(self._heard_at, self._committed_at)
 
     def _read_final_message(
         self, sock: socket.socket, reader: FrameReader
@@ -160,20 +185,19 @@ class PageServer:
         return None
 
     def record(self, number: int) -> RoundRecord:
-        began_s = time.monotonic() if self._began_s is None else self._began_s
-        awaited_pages, median_wait_s, p99_wait_s = self._waits
-        return RoundRecord(
-            number,
-            self._sent,
-            self._zero,
-            self._wire_bytes,
-            self._late_s + time.monotonic() - began_s,
-            0,
+        """Return the target's times with this side's counts, once the target has all pages."""
+        assert self._fetched is not None, "the transfer is not complete"
+        # The late pages travel in the blackout. The round has their bytes, so it gets the time
+        # that they may take on the link, but neither their round trip nor a stall.
+        late_s = min(self._late_s, LATE_PAGES_BUDGET_S)
+        return replace(
+            self._fetched,
+            round=number,
+            pages=self._sent,
+            zero_pages=self._zero,
+            wire_bytes=self._wire_bytes,
+            seconds=self._fetched.seconds + late_s,
             cpu_s=self._cpu_s,
-            awaited_pages=awaited_pages,
-            median_wait_s=median_wait_s,
-            p99_wait_s=p99_wait_s,
-            guest_wait_s=self._waiting.total_s if self._window.is_started else None,
         )
 
     # ---- Requests
@@ -182,15 +206,13 @@ class PageServer:
         match message:
             case OutstandingPages(_, first, bitmap, is_last):
                 self._scheduler.add_bitmap(first, bitmap, is_last)
-                if is_last:
-                    self._began_s = self._began_s or time.monotonic()
+                self._is_fetching |= is_last
             case PageRequest(_, ()):
                 self._on_receipt(time.monotonic())
             case PageRequest(_, pages):
                 self._scheduler.add_faults(pages)
-                self._waiting.on_request(pages, time.monotonic())
-            case PagesComplete(_, awaited_pages, median_wait_s, p99_wait_s):
-                self._waits = awaited_pages, median_wait_s, p99_wait_s
+            case PagesComplete(_, record):
+                self._fetched = record
                 return CloseReason.COMPLETE, "the target has all pages."
             case Abandoned(_, reason):
                 return CloseReason.OVER, f"the target aborted: {reason}"
@@ -202,7 +224,7 @@ class PageServer:
 
     def _on_receipt(self, now: float) -> None:
         if self._window.is_started:
-            self._waiting.on_receipt(self._window.on_receipt(now), now)
+            self._window.on_receipt(now)
         else:
             late_s = now - self._late_sent_at
             self._window.start(late_s, now)
@@ -221,18 +243,20 @@ class PageServer:
         self._sent += late.to_send.pages
 
     def _poll_timeout_ms(self) -> float:
-        if self._scheduler.has_faults:
-            return 0
-        if self._scheduler.remaining and self._window.allowed_pages(self._push_pages_max):
+        if self._scheduler.has_faults or (self._scheduler.remaining and self._push_pages()):
             return self._rate_wait_s() * 1000
         return _IDLE_POLL_MS
 
+    def _push_pages(self) -> int:
+        return self._window.allowed_pages(self._push_pages_max)
+
     def _rate_wait_s(self) -> float:
-        return self._bucket.wait_s(time.monotonic())
+        credit_s = self._fault_credit_s if self._scheduler.has_faults else 0.0
+        return max(0.0, self._bucket.wait_s(time.monotonic()) - credit_s)
 
     def _send_next(self, sock: socket.socket) -> None:
-        push_pages = self._window.allowed_pages(self._push_pages_max)
-        if self._scheduler.has_faults or (push_pages and self._rate_wait_s() == 0):
+        push_pages = self._push_pages()
+        if (self._scheduler.has_faults or push_pages) and self._rate_wait_s() == 0:
             self._scheduler.push_pages = push_pages
             numbers = self._scheduler.take()
             if len(numbers):
@@ -258,7 +282,7 @@ class PageServer:
     ) -> None:
         head = wire.encode(self._attempt, kind, numbers, payload)
         if kind in (wire.Kind.PAGES, wire.Kind.ZEROS):
-            self._window.on_sent(numbers, time.monotonic())
+            self._window.on_sent(len(numbers), time.monotonic())
         sock.sendall(head, socket.MSG_MORE if len(payload) else 0)
         if len(payload):
             sock.sendall(payload.data.cast("B"))

@@ -1,27 +1,26 @@
 """Socket setup for both ends of the post-copy connection.
 
-Small kernel buffers bound the pages ahead of a faulted one, even if the target sends no receipts.
-Keepalive detects a dead peer.
+The kernel sizes the buffers, so that a long link can be filled. The source's window limits the
+pages that are ahead of a faulted one.
 """
 
 import contextlib
 import socket
 
-from agent.migration.stream.io.connection import CONGESTION_CONTROL
+from agent.migration.dialing import PEER_TIMEOUT_S
+from agent.migration.stream.io.connection import CONGESTION_CONTROL, TCP_NOTSENT_LOWAT
 from protocol.errors import PeerUnreachable
 
-BUFFER_BYTES = 512 * 1024
-PEER_TIMEOUT_S = 5
-"""How long sent data or keepalive probes may go unacknowledged."""
+UNSENT_BYTES_MAX = 128 * 1024
+"""Bounds what a faulted page waits behind if TCP's window is smaller than the source's."""
 
 
 def configure_socket(sock: socket.socket) -> None:
     """Set the socket options. Call this before connecting, or right after accepting."""
-    sock.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, BUFFER_BYTES)
-    sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, BUFFER_BYTES)
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
     for option, value in (
         (socket.TCP_NODELAY, 1),
+        (TCP_NOTSENT_LOWAT, UNSENT_BYTES_MAX),
         (socket.TCP_KEEPIDLE, 1),
         (socket.TCP_KEEPINTVL, 1),
         (socket.TCP_KEEPCNT, PEER_TIMEOUT_S - 1),

@@ -6,8 +6,10 @@ import asyncio
 import contextlib
 import socket
 import ssl
+import struct
 import threading
 from collections.abc import Callable, Iterable, Mapping
+from dataclasses import replace
 from functools import partial
 
 from agent.actions import Connect
@@ -15,7 +17,12 @@ from agent.events import Event, MemoryDigested, PeerLost
 from agent.io.clock import boottime
 from agent.memory.io.dirty_tracker import describe_tracking_error
 from agent.memory.page_runs import Runs
-from agent.migration.dialing import CONNECT_TIMEOUT_S, RETRY_INTERVAL_S, reconnect_order
+from agent.migration.dialing import (
+    CONNECT_TIMEOUT_S,
+    PEER_TIMEOUT_S,
+    RETRY_INTERVAL_S,
+    reconnect_order,
+)
 from agent.migration.io import handshake
 from agent.migration.postcopy.events import PostcopyConnected, PostcopyDisconnected, PostcopyServed
 from agent.migration.postcopy.io.final_scan import FinalScan
@@ -78,8 +85,9 @@ class PostcopySource:
         """Return the pages still to send, or None unless the target is fetching them."""
         return self._server.missing_pages()
 
-    def report_state(self) -> None:
-        """Emit an event with the connection's current state."""
+    def on_committed(self) -> None:
+        """Expect the target's requests, and emit an event with the connection's current state."""
+        self._server.on_committed()
         asyncio.get_running_loop().call_soon(self._emit_state)
 
     def _emit_state(self) -> None:
@@ -147,7 +155,7 @@ class PostcopySource:
         attempt = self._order.attempt
         while not self._stop.is_set():
             try:
-                self._sock, rate = await self._connect()
+                self._sock, network = await self._connect()
             except ClusterError as error:
                 self._last_error = str(error)
                 if isinstance(error, handshake.UnknownAttempt) and self._first_connected.is_set():
@@ -160,6 +168,7 @@ class PostcopySource:
             with self._sock:
                 self._first_connected.set()
                 self._feed(PostcopyConnected(attempt))
+                rate = self._rates.get(network, 0)
                 job = asyncio.create_task(
                     asyncio.to_thread(self._server.serve, self._sock, self._stop, rate)
                 )
@@ -169,7 +178,10 @@ class PostcopySource:
             if self._stop.is_set():
                 return
             if close_reason is CloseReason.COMPLETE:
-                self._feed(PostcopyServed(attempt, self._server.record(self.round)))
+                record = self._server.record(self.round)
+                if record.resumed:
+                    record = replace(record, resumed_over=network)
+                self._feed(PostcopyServed(attempt, record))
                 return
             self._feed(
                 PostcopyDisconnected(attempt, self._last_error, close_reason is CloseReason.OVER)
@@ -177,11 +189,8 @@ class PostcopySource:
             if close_reason is CloseReason.OVER:
                 return
 
-    async def _connect(self) -> tuple[socket.socket, int]:
-        """Connect on the first network that responds.
-
-        Return the socket and that network's rate limit.
-        """
+    async def _connect(self) -> tuple[socket.socket, NetworkName]:
+        """Connect on the first network that responds."""
         order, failures = self._order, []
         remote = dict(order.target.endpoint.addresses)
         for network in self._networks:
@@ -192,7 +201,7 @@ class PostcopySource:
                     sock = await self._connect_on(network, remote[network])
                     # The next call means that this network has failed, so it is tried last.
                     self._networks = reconnect_order(self._networks, network)
-                    return sock, self._rates.get(network, 0)
+                    return sock, network
             except handshake.UnknownAttempt:
                 raise
             except (ClusterError, TimeoutError) as error:
@@ -207,6 +216,8 @@ class PostcopySource:
             local, order.target.node, remote, greeting, configure_socket, self._tls, self._auth
         )
         sock.setblocking(True)
+        # An encrypted socket blocks for the rest of a record, which a silent target never sends.
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVTIMEO, struct.pack("ll", PEER_TIMEOUT_S, 0))
         return sock
 
 

@@ -10,7 +10,7 @@ import contextlib
 import socket
 import threading
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 
 import numpy as np
 
@@ -21,15 +21,16 @@ from agent.memory.io.compare_tracker import COMPARE
 from agent.memory.io.running_digest import RunningDigest
 from agent.memory.io.uffd_missing import FaultHandler
 from agent.memory.page_runs import Pages, Runs, marked_among, no_runs, runs_from_numbers, union
-from agent.memory.quantiles import quantiles
 from agent.migration.postcopy import wire
 from agent.migration.postcopy.events import (
+    FetchProgressed,
     LatePagesArrived,
     PagesDiscarded,
     PostcopyConnected,
     PostcopyDisconnected,
     PostcopyDone,
 )
+from agent.migration.postcopy.fetch_meter import REPORT_INTERVAL_S, FetchMeter
 from agent.migration.postcopy.io.socket_options import configure_socket, receive_into
 from agent.migration.stream.io.pages import allocate_buffer
 from agent.vm.io.instance import VmInstance
@@ -86,8 +87,8 @@ class PostcopyTarget:
         """The pages that were ever missing. No other entry of `_missing` is set."""
 
         self._missing_count = 0
-        self._faulted_at: dict[int, float] = {}
-        self._waits_s: list[float] = []
+        self._meter = FetchMeter()
+        self._report_timer: asyncio.TimerHandle | None = None
         self._error = ""
         self._faults: FaultHandler | None = None
         self._sock: socket.socket | None = None
@@ -97,7 +98,6 @@ class PostcopyTarget:
         self._awaits_late = self._has_late = self._is_complete = False
         self._has_begun = self._is_closing = self._is_handling_faults = False
         self._late_arrived = asyncio.Event()
-        self._began_s = 0.0
         self._jobs: set[asyncio.Task[None]] = set()
         self._zeros = np.zeros((wire.PAGES_MAX, PAGE_BYTES // 8), np.uint64)
 
@@ -177,6 +177,7 @@ class PostcopyTarget:
         with self._lock:
             self._shutdown_socket()
             self._sock = sock
+            self._meter.on_connected()
         if self._has_begun:
             self._loop.call_soon(self._feed, PostcopyConnected(self._attempt))
         self._run_in_thread(self._receive, sock)
@@ -193,7 +194,7 @@ class PostcopyTarget:
     def begin(self) -> None:
         """Request all missing pages after the commit. Completes with `PostcopyDone`."""
         self._has_begun = True
-        self._began_s = time.monotonic()
+        self._report_timer = self._loop.call_later(REPORT_INTERVAL_S, self._report_progress)
         self._start_fault_thread()
         connected = PostcopyConnected(self._attempt)
         broken = PostcopyDisconnected(
@@ -201,6 +202,20 @@ class PostcopyTarget:
         )
         self._loop.call_soon(self._feed, broken if self._sock is None else connected)
         self._request_if_ready()
+
+    def _report_progress(self) -> None:
+        if self._is_complete or self._is_closing:
+            return
+        self._report_timer = self._loop.call_later(REPORT_INTERVAL_S, self._report_progress)
+        with self._lock:
+            now = time.monotonic()
+            progress = FetchProgressed(
+                self._attempt,
+                self._missing_count,
+                self._meter.record(now),
+                self._meter.has_long_wait(now),
+            )
+        self._feed(progress)
 
     def _request_if_ready(self) -> None:
         if self._has_begun and self._has_late:
@@ -224,16 +239,10 @@ class PostcopyTarget:
     def _fault_loop(self, faults: FaultHandler) -> None:
         """Request each page as soon as the guest faults on it. One that was never used is zero."""
         while (faulted := faults.wait_for_faults()) is not None:
-            now = time.monotonic()
             with self._lock:
-                new = [
-                    page
-                    for page in dict.fromkeys(faulted)
-                    if self._missing[page] and page not in self._faulted_at
-                ]
-                self._faulted_at.update(dict.fromkeys(new, now))
-                if new:
-                    self._send(PageRequest(self._attempt, tuple(new)))
+                missing = [page for page in faulted if self._missing[page]]
+                if new := self._meter.on_faults(missing, time.monotonic()):
+                    self._send(PageRequest(self._attempt, new))
                 for page in faulted:
                     if not self._missing[page]:
                         self._install_zeros(faults, page)
@@ -252,26 +261,30 @@ class PostcopyTarget:
 
         Requires the lock.
         """
-        if not (self._has_begun and self._has_late) or self._sock in (None, self._bitmap_sock):
+        if not (self._has_begun and self._has_late):
+            return
+        self._meter.start(time.monotonic())
+        self._end_if_complete()  # the late pages may have been all, and then no source is needed
+        if self._is_complete or self._sock in (None, self._bitmap_sock):
             return
         self._bitmap_sock = self._sock
         missing = marked_among(self._missing, self._listed)
-        for part in wire.request_messages(self._attempt, missing) if len(missing) else ():
+        for part in wire.request_messages(self._attempt, missing):
             self._send(part)
-        if self._faulted_at:
-            self._send(PageRequest(self._attempt, tuple(sorted(self._faulted_at))))
-        self._end_if_complete()
+        if awaited := self._meter.awaited:
+            self._send(PageRequest(self._attempt, awaited))
 
     def _end_if_complete(self) -> None:
         """If no page is missing, notify the source and the core. Requires the lock."""
         if self._has_begun and self._has_late and not (self._missing_count or self._is_complete):
             self._is_complete = True
-            self._send(PagesComplete(self._attempt, *wait_statistics(self._waits_s)))
+            record = self._meter.record(time.monotonic())
+            self._send(PagesComplete(self._attempt, record))
             if self._faults is not None:
                 with contextlib.suppress(OSError):  # the worker is gone, which is reported
                     self._faults.set_blocking(False)
             digest = b"" if self._digest is None else self._digest.value
-            self._post_event(PostcopyDone(self._attempt, digest, self._stale_count))
+            self._post_event(PostcopyDone(self._attempt, digest, self._stale_count, record))
 
     def _receive(self, sock: socket.socket) -> None:
         """Receive batches on one connection until it ends or no page is missing."""
@@ -313,8 +326,11 @@ class PostcopyTarget:
         if wire.batch_checksum(number_bytes, content) != head.checksum:
             raise BadBatch(f"checksum mismatch in a batch of {plural(head.pages, 'page')}")
         if head.kind in (wire.Kind.PAGES, wire.Kind.ZEROS):
+            if head.kind is wire.Kind.ZEROS:
+                content = self._zeros[: head.pages]
+            wire_bytes = wire.HEADER_BYTES + head.numbers_bytes + head.payload_bytes
             with self._install_lock:
-                self._install(sock, numbers, content if len(content) else self._zeros[: head.pages])
+                self._install(sock, numbers, content, wire_bytes)
         else:
             if head.kind is wire.Kind.LATE_ENDED:
                 with self._lock:
@@ -348,7 +364,9 @@ class PostcopyTarget:
                 self._has_late = True
                 self._post_event(LatePagesArrived(self._attempt, self._missing_count))
 
-    def _install(self, sock: socket.socket, numbers: Pages, content: wire.Content) -> None:
+    def _install(
+        self, sock: socket.socket, numbers: Pages, content: wire.Content, wire_bytes: int
+    ) -> None:
         new = self._missing[numbers]
         if self._faults is None:
             # There is no guest that could touch them. Do not overwrite pages that have already
@@ -359,15 +377,12 @@ class PostcopyTarget:
             stale[stale] = (self._array[numbers[stale]] != content[stale]).any(axis=1)
             self._stale_count += int(np.count_nonzero(stale))
             new &= ~stale
-        now = time.monotonic()
         if self._digest is not None:  # not from the memory, to which the guest may have written
             self._digest.update(numbers[new], content[new])
         with self._lock:
             self._missing_count -= int(np.count_nonzero(self._missing[numbers]))
             self._missing[numbers] = False
-            if self._faulted_at:
-                for page in self._faulted_at.keys() & set(numbers.tolist()):
-                    self._waits_s.append(now - self._faulted_at.pop(page))
+            self._meter.on_pages(numbers, wire_bytes, time.monotonic())
             self._send_receipt(sock)
             self._end_if_complete()
 
@@ -389,12 +404,12 @@ class PostcopyTarget:
     def _on_event(self, event: Event) -> None:
         if self._is_closing:
             return
-        if isinstance(event, PostcopyDone):
+        if isinstance(event, PostcopyDone) and event.record is not None:
             self._vm.has_missing_pages = False
             self._log.info(
                 "pages-pulled",
-                seconds=round(time.monotonic() - self._began_s, 3),
-                awaited=len(self._waits_s),
+                seconds=round(event.record.seconds + event.record.stood_s, 3),
+                awaited=event.record.awaited_pages,
                 stale=self._stale_count,
             )
         self._feed(event)
@@ -418,6 +433,8 @@ class PostcopyTarget:
     async def close(self) -> None:
         """Stop installing pages. A guest that faults on a missing page stays blocked."""
         self._is_closing = True
+        if self._report_timer is not None:
+            self._report_timer.cancel()
         with self._lock:
             if self._has_begun and not self._is_complete:
                 self._send(Abandoned(self._attempt, "the VM was stopped on the target."))
@@ -432,11 +449,3 @@ class PostcopyTarget:
             if self._faults is not None:
                 self._faults.close()
                 self._faults = None
-
-
-def wait_statistics(waits_s: Sequence[float]) -> tuple[int, float, float]:
-    """Return the number of waits, their median and their 99th percentile."""
-    if not waits_s:
-        return 0, 0.0, 0.0
-    median_s, p99_s = quantiles(waits_s, (0.5, 0.99))
-    return len(waits_s), median_s, p99_s

@@ -1,12 +1,11 @@
-"""The post-copy window on a calculated link, and the sum of the guest's waits."""
+"""The post-copy window on a calculated link."""
 
 from collections import deque
 from statistics import median
 
-import numpy as np
 import pytest
 
-from agent.migration.postcopy.receipts import QUEUE_SHARE_MIN, GuestWaits, QueueShare, SendWindow
+from agent.migration.postcopy.receipts import QUEUE_SHARE_MIN, QueueShare, SendWindow
 from protocol.errors import BadBatch
 from protocol.names import PAGE_BYTES
 
@@ -26,13 +25,13 @@ def transfer(pages_per_s, round_trip_s, sleep_s=0.0):
     now = idle_at = delivered = 0
     while now < DURATION_S:
         while pages := window.allowed_pages(PAGES_MAX):
-            window.on_sent(np.arange(pages), now)
+            window.on_sent(pages, now)
             idle_at = max(idle_at, now) + pages / pages_per_s
             receipts.append(idle_at + round_trip_s(now))
             queued.append((idle_at - now) * pages_per_s)
         if (due := receipts.popleft()) > now:
             now = max(due, now + sleep_s) if now > 1 else due
-        delivered += len(window.on_receipt(now))
+        delivered += window.on_receipt(now)
     return delivered, queued
 
 
@@ -68,6 +67,15 @@ def test_queue_also_shrinks_if_the_hosts_make_the_round_trip_look_longer():
     assert delivered >= 0.93 * pages_per_s * DURATION_S
 
 
+@pytest.mark.parametrize("round_trip_s", [0.01, 0.05, 0.1])
+@pytest.mark.parametrize("bytes_per_s", [12.5e6, 125e6])
+def test_queue_on_a_long_link_does_not_grow_with_its_round_trip(bytes_per_s, round_trip_s):
+    pages_per_s = bytes_per_s / PAGE_BYTES
+    _, queued = transfer(pages_per_s, lambda _: round_trip_s)
+
+    assert median(queued[len(queued) // 2 :]) / pages_per_s <= 0.015
+
+
 def share_after(pages_of_trials):
     queue = QueueShare(0.0)
     for trial, pages in enumerate(pages_of_trials, start=1):
@@ -95,10 +103,10 @@ def test_window_grows_when_a_busy_host_delays_the_receipts():
     assert delivered >= 0.85 * 3000 * DURATION_S
 
 
-def test_target_without_receipts_is_neither_limited_nor_timed_out():
+def test_window_neither_limits_nor_times_out_before_the_first_receipt():
     window = SendWindow()
     for _ in range(100):
-        window.on_sent(np.arange(PAGES_MAX), 0.0)
+        window.on_sent(PAGES_MAX, 0.0)
 
     assert window.allowed_pages(PAGES_MAX) == PAGES_MAX
     assert window.silent_s(60.0) == 0
@@ -108,8 +116,8 @@ def test_silence_counts_only_while_a_receipt_is_due():
     window = SendWindow()
     window.start(0.001, 0.0)
     assert window.silent_s(10.0) == 0
-    window.on_sent(np.arange(2), 10.0)
-    window.on_sent(np.arange(2), 10.0)
+    window.on_sent(2, 10.0)
+    window.on_sent(2, 10.0)
     assert window.silent_s(12.0) == 2
     window.on_receipt(13.0)
     assert window.silent_s(14.0) == 1
@@ -120,23 +128,3 @@ def test_receipt_without_a_batch_is_refused():
     window.start(0.001, 0.0)
     with pytest.raises(BadBatch):
         window.on_receipt(1.0)
-
-
-def test_overlapping_waits_count_once():
-    waits = GuestWaits()
-    waits.on_request([7], 1.0)
-    waits.on_request([9], 2.0)
-    waits.on_receipt(np.array([6, 7]), 3.0)
-    waits.on_receipt(np.array([9]), 4.0)
-    waits.on_receipt(np.array([10]), 8.0)
-
-    assert waits.total_s == 3
-
-
-def test_wait_whose_receipt_was_lost_ends_with_the_reconnect():
-    waits = GuestWaits()
-    waits.on_request([7], 1.0)
-    waits.on_reconnect(3.0)
-    waits.on_receipt(np.array([8]), 9.0)
-
-    assert waits.total_s == 2

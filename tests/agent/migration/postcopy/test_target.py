@@ -7,9 +7,11 @@ from agent.actions import Announce, CloseAttempt, DestroyVm, SendToCoordinator, 
 from agent.config import Limits
 from agent.events import GuestResumed, MemoryDigested, PeerLost, PeerMessageReceived, StorageReady
 from agent.migration.context import DeadlinePassed, VmLost
+from agent.migration.dialing import PEER_TIMEOUT_S
 from agent.migration.postcopy.events import (
     DiscardPages,
     FetchPages,
+    FetchProgressed,
     FinishDiscard,
     LatePagesArrived,
     LoseVm,
@@ -40,6 +42,7 @@ from protocol.messages import (
     Ended,
     MissingPages,
     OpenStorage,
+    RoundRecord,
     StateReceived,
     StorageOpened,
 )
@@ -48,9 +51,10 @@ from tests.agent.builders import VM, here
 from tests.support.agent.migration_target import CAME, COMMITTED, DEVICE, NAMED, ORDER, A, E
 
 MORE = MissingPages(A, 16, b"\x01")
-PULLING = FetchingPages(CAME, Epoch(5), FetchProgress(60))
-BROKEN = replace(PULLING, fetch=FetchProgress(7, broken_s=1.0))
-LEFT = replace(PULLING, fetch=FetchProgress(60, has_left=True))
+PULLING = FetchingPages(CAME, Epoch(5), FetchProgress(60, 1.0))
+BROKEN = replace(PULLING, fetch=FetchProgress(7, 1.0, is_broken=True))
+LEFT = replace(PULLING, fetch=FetchProgress(60, 1.0, has_left=True))
+FETCHED = RoundRecord(0, 53, 0, 0, 1.0, 0)
 
 
 def test_successful_postcopy_from_discard_to_done() -> None:
@@ -158,7 +162,7 @@ def test_unexpected_pages_discarded_event_is_ignored(state: State) -> None:
 
 
 def test_attempt_ends_at_resume_if_all_pages_already_arrived() -> None:
-    state: State = Resuming(CAME, Epoch(5), 1.0, FetchProgress(60))
+    state: State = Resuming(CAME, Epoch(5), 1.0, FetchProgress(60, 1.0))
     state, actions = step(state, PostcopyDone(A), ORDER, here(), 1.5)
     assert actions == ()
 
@@ -168,19 +172,27 @@ def test_attempt_ends_at_resume_if_all_pages_already_arrived() -> None:
     assert [type(action) for action in actions] == [Announce, CloseAttempt, SendToCoordinator]
 
 
-def test_reconnect_grace_period_runs_from_first_disconnect() -> None:
+def test_grace_period_runs_from_the_last_page_whatever_the_connection_does() -> None:
     limits = Limits(pull_grace_s=30.0)
     state, actions = step(
         PULLING, PostcopyDisconnected(A, "it broke.", left_pages=7), ORDER, here(), 3.0
     )
     assert actions == ()
     assert deadline_s(state, limits) == 33.0
-    again, _ = step(state, PostcopyDisconnected(A, "it broke.", left_pages=7), ORDER, here(), 9.0)
-    assert deadline_s(again, limits) == 33.0
+    for event in (
+        PostcopyDisconnected(A, "it broke.", left_pages=7),
+        PostcopyConnected(A),
+        FetchProgressed(A, 7, FETCHED),
+    ):
+        state, _ = step(state, event, ORDER, here(), 9.0)
+        assert deadline_s(state, limits) == 33.0
 
-    state, _ = step(again, PostcopyConnected(A), ORDER, here(), 9.0)
-    assert deadline_s(state, limits) == float("inf")
-    assert step(state, DeadlinePassed(), ORDER, here(), 99.0) == (state, ())
+    state, _ = step(state, FetchProgressed(A, 6, FETCHED), ORDER, here(), 9.0)
+    assert deadline_s(state, limits) == 39.0
+
+
+def test_silent_source_that_has_left_the_view_is_given_up_sooner() -> None:
+    assert deadline_s(LEFT, Limits()) == 1.0 + PEER_TIMEOUT_S
 
 
 @pytest.mark.parametrize(
@@ -190,7 +202,7 @@ def test_reconnect_grace_period_runs_from_first_disconnect() -> None:
         (BROKEN, PeerLeft("node a was removed.")),
         (LEFT, PostcopyDisconnected(A, "it broke.", left_pages=7)),
         (PULLING, PostcopyDisconnected(A, "it is gone.", is_final=True, left_pages=7)),
-        (Resuming(CAME, Epoch(5), 1.0, FetchProgress(7, broken_s=1.0)), DeadlinePassed()),
+        (Resuming(CAME, Epoch(5), 1.0, FetchProgress(7, 1.0)), DeadlinePassed()),
     ],
 )
 def test_source_loss_loses_vm_and_reports_missing_page_count(state: State, event: object) -> None:

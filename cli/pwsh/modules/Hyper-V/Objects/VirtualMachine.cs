@@ -156,6 +156,9 @@ public sealed partial class VirtualMachine : VirtualizationObject, ILoggedByName
     {
         var row when StateOf(row) == VMState.Other =>
             (VMOperationalStatus.Degraded, VMOperationalStatus.CommunicationFailed, $"Node {row.Str("node")} does not answer"),
+        // Without a hold, the guest waits for the pages of a post-copy.
+        var row when StateOf(row) == VMState.PausedCritical && row["holds"]?.AsArray().Count == 0 =>
+            (VMOperationalStatus.Degraded, VMOperationalStatus.MigratingVirtualMachine, row.Str("reason")),
         var row when StateOf(row) == VMState.PausedCritical =>
             (VMOperationalStatus.Degraded, VMOperationalStatus.CriticalIoError, "Disk(s) encountered critical IO errors"),
         var row when row.Str("state") == "Failed" => (VMOperationalStatus.Degraded, null, row.Str("reason")),

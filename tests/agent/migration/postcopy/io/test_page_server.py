@@ -6,6 +6,8 @@ import socket
 import struct
 import threading
 from contextlib import closing, contextmanager
+from dataclasses import replace
+from unittest.mock import ANY
 
 from agent.memory.io.guest_memory import VmMemory
 from agent.memory.page_runs import all_pages
@@ -15,7 +17,7 @@ from agent.migration.postcopy.io.page_server import CloseReason, PageServer
 from agent.migration.postcopy.io.socket_options import receive_into
 from agent.migration.postcopy.receipts import BATCH_PAGES_MIN
 from protocol.codec import encode_frame
-from protocol.messages import Abandoned, PageRequest, PagesComplete
+from protocol.messages import Abandoned, PageRequest, PagesComplete, RoundRecord
 from protocol.names import PAGE_BYTES
 from tests.agent.io.machine import A
 
@@ -54,7 +56,7 @@ def test_target_abort_mid_batch_is_read_before_connection_reset() -> None:
 
 
 @contextmanager
-def fetching(*, with_receipts):
+def fetching(*, rate_bytes_per_s=0):
     """Request all pages. Yield the target's socket, the server and its future result."""
     here, there = socket.socketpair()
     there.settimeout(20)
@@ -62,11 +64,11 @@ def fetching(*, with_receipts):
         memory.array[:] = 7
         server = PageServer(A, memory, lambda: False)
         with concurrent.futures.ThreadPoolExecutor(1) as pool, there:
-            if with_receipts:
-                there.sendall(encode_frame(PageRequest(A, ())))
+            there.sendall(encode_frame(PageRequest(A, ())))
             for part in wire.request_messages(A, all_pages(PAGES)):
                 there.sendall(encode_frame(part))
-            yield there, server, pool.submit(server.serve, here, threading.Event())
+            serving = pool.submit(server.serve, here, threading.Event(), rate_bytes_per_s)
+            yield there, server, serving
 
 
 def next_batch(sock):
@@ -79,7 +81,7 @@ def next_batch(sock):
 
 
 def test_faulted_page_overtakes_the_background_pages():
-    with fetching(with_receipts=True) as (there, _, _):
+    with fetching() as (there, _, _):
         received = next_batch(there)
         assert len(received) == BATCH_PAGES_MIN
         there.sendall(encode_frame(PageRequest(A, (PAGES - 1,))))
@@ -89,19 +91,57 @@ def test_faulted_page_overtakes_the_background_pages():
         assert len(received) < PAGES // 2
 
 
-def test_target_without_receipts_gets_all_pages_and_its_waits_are_unknown():
-    with fetching(with_receipts=False) as (there, server, serving):
-        received = []
-        while len(received) < PAGES:
+def test_faulted_pages_run_only_a_little_ahead_of_the_rate_limit(monkeypatch):
+    monkeypatch.setattr(page_server, "time", StoppedClock())
+    with fetching(rate_bytes_per_s=1_000_000) as (there, _, _):
+        received = next_batch(there)
+        for page in reversed(range(PAGES // 2, PAGES)):
+            there.sendall(encode_frame(PageRequest(A, (page,))))
+            if not select.select([there], [], [], 1.0)[0]:
+                break
             received += next_batch(there)
-        there.sendall(encode_frame(PagesComplete(A)))
+
+        assert PAGES - 1 in received
+        assert len(received) <= page_server.FAULT_CREDIT_BATCHES * 16 + 1
+
+
+class StoppedClock:
+    """No debt is ever paid off."""
+
+    def monotonic(self):
+        return 1.0
+
+    thread_time = monotonic
+
+
+@contextmanager
+def connected():
+    """Yield the server, the target's socket and the server's future result. Nothing is asked."""
+    here, there = socket.socketpair()
+    with closing(VmMemory.create("served", PAGES * PAGE_BYTES)) as memory, here:
+        server = PageServer(A, memory, lambda: False)
+        with concurrent.futures.ThreadPoolExecutor(1) as pool, there:
+            yield server, there, pool.submit(server.serve, here, threading.Event())
+
+
+def test_round_has_the_times_of_the_target():
+    fetched = RoundRecord(0, 0, 0, 0, 2.0, 0, stood_s=7.0, guest_wait_s=8.0)
+    with connected() as (server, there, serving):
+        there.sendall(encode_frame(PagesComplete(A, fetched)))
 
         assert serving.result(20)[0] is CloseReason.COMPLETE
-        assert received == list(range(PAGES))
-        assert server.record(1).guest_wait_s is None
+        assert server.record(3) == replace(fetched, round=3, cpu_s=ANY)
+
+
+def test_connection_is_given_up_when_the_target_does_not_ask_after_the_commit(monkeypatch):
+    monkeypatch.setattr(page_server, "PEER_TIMEOUT_S", 0)
+    with connected() as (server, _, serving):
+        server.on_committed()
+
+        assert serving.result(20)[0] is CloseReason.BROKEN
 
 
 def test_connection_is_given_up_when_receipts_stop(monkeypatch):
     monkeypatch.setattr(page_server, "PEER_TIMEOUT_S", 0)
-    with fetching(with_receipts=True) as (_, _, serving):
+    with fetching() as (_, _, serving):
         assert serving.result(20)[0] is CloseReason.BROKEN

@@ -26,7 +26,7 @@ from agent.migration.postcopy.events import (
 )
 from protocol.codec import encode_frame
 from protocol.io.kernel import pidfd_open
-from protocol.messages import PagesComplete, PostcopyHello
+from protocol.messages import PageRequest, PostcopyHello
 from protocol.names import AttemptId, Epoch, Hold, Workload
 from tests.agent.io.machine import (
     CLUSTER,
@@ -307,7 +307,7 @@ async def test_invalid_batch_disconnects_without_delivering_pages(
 STRANGERS = {
     "wrong token": encode_frame(PostcopyHello(CLUSTER, A, VM, E, HERE, THERE, "x" * 32)),
     "wrong epoch": encode_frame(PostcopyHello(CLUSTER, A, VM, Epoch(4), HERE, THERE, TOKEN)),
-    "no greeting": encode_frame(PagesComplete(A)),
+    "no greeting": encode_frame(PageRequest(A, ())),
 }
 
 
