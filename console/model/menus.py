@@ -227,7 +227,8 @@ def _role_entries(name: str) -> Iterator[Entry]:
 
 def migration(state: ClusterState, target: Target) -> Iterator[Entry]:
     is_active = any(str(row["attempt"]) == target.name for row in state.migrating.values())
-    if is_active and not state.attempts.get(int(target.name), {}).get("outcome"):
+    record = state.attempts.get(int(target.name)) if is_active else None
+    if is_active and not (record and record["outcome"]):
         yield request("Cancel", "POST", path("attempts", target.name, "cancel"), icon="close")
 
 

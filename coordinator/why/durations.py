@@ -256,9 +256,8 @@ def _postcopy_causes(record: Attempt, fetch: RoundRecord) -> Iterator[Cause]:
     if record["memory_lost"]:
         message = f"Post-copy fetched {fetched}, and then waited in vain for the rest."
     yield Cause("pull", message, fetch.seconds, _page_wait_evidence(fetch))
-    if fetch.resumed:
-        breaks = plural(fetch.resumed, "time")
-        message = f"The post-copy connection broke {breaks}, and no page arrived meanwhile."
+    if fetch.stood_s:
+        message = "The post-copy connection was broken or silent, and no page arrived meanwhile."
         yield Cause("pull-broken", message, fetch.stood_s)
 
 

@@ -6,6 +6,7 @@ from collections.abc import Iterable
 
 from agent.memory.page_runs import Pages
 from agent.memory.quantiles import quantiles
+from agent.migration.dialing import PEER_TIMEOUT_S
 from protocol.messages import RoundRecord
 
 REPORT_INTERVAL_S = 0.25
@@ -59,10 +60,12 @@ class FetchMeter:
         self._count_wait(now)
         self._pages += len(numbers)
         self._wire_bytes += wire_bytes
-        if self._has_reconnected:
-            self._has_reconnected = False
-            self._resumed += 1
+        # After a cut, the old connection may deliver its last pages just before the new one starts.
+        is_late = now - max(self._arrived_at, self._started_at) >= PEER_TIMEOUT_S
+        if self._has_reconnected or is_late:
             self._stood_s += now - self._arrived_at
+        self._resumed += self._has_reconnected
+        self._has_reconnected = False
         self._arrived_at = now
         if self._faulted_at:
             for page in self._faulted_at.keys() & set(numbers.tolist()):

@@ -41,6 +41,14 @@ def test_wait_that_begins_during_a_break_counts_in_full(meter):
     assert record.seconds == 2
 
 
+def test_break_counts_although_the_old_connection_delivers_first(meter):
+    meter.on_pages(np.array([1]), 0, 12.0)
+    meter.on_connected()
+    meter.on_pages(np.array([2]), 0, 12.5)
+
+    assert meter.record(13.0).stood_s == 12.5
+
+
 def test_wait_that_has_not_ended_counts(meter):
     assert meter.on_faults([7, 7], 1.0) == (7,)
     assert meter.on_faults([7], 1.5) == ()
