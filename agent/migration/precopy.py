@@ -15,6 +15,7 @@ from agent.actions import Action, Log, SendRound, SetThrottle
 from agent.events import PeerMessageReceived
 from agent.migration.context import NodeContext
 from agent.migration.reconnect_events import ConnectionBroken, Reconnect, Reconnected
+from agent.migration.round_clock import given_up_s
 from agent.migration.source_states import (
     AwaitingRoundAck,
     Copying,
@@ -131,11 +132,24 @@ def _with_late_ack(precopy: PrecopyProgress, number: int, now: float) -> Precopy
     rounds = list(precopy.rounds)
     record = rounds[number]
     in_flight_s = now - precopy.in_flight_since_s
-    # Beyond a round trip, the round was still in buffers, and the next one queued behind it.
-    queued_s = max(0.0, in_flight_s - record.overlap_s)
-    overlap_s = min(in_flight_s + record.compare_s, record.overlap_s)
-    rounds[number] = replace(record, seconds=record.seconds + queued_s, overlap_s=overlap_s)
+    # Beyond a round trip, the round was still in buffers, or the target was slow. That time has
+    # passed in the next round or in the pause, so it is not added to `seconds` here.
+    late_s = max(0.0, in_flight_s - record.overlap_s)
+    overlap_s = min(in_flight_s + record.compare_s, record.overlap_s) + late_s
+    rounds[number] = replace(record, overlap_s=overlap_s)
     return replace(precopy, rounds=tuple(rounds), in_flight_since_s=None)
+
+
+def with_round(precopy: PrecopyProgress, record: RoundRecord) -> PrecopyProgress:
+    """Add a round that has been sent. The one before it gets the time that it has given up."""
+    rounds = list(precopy.rounds)
+    if rounds and (late_s := rounds[-1].overlap_s - (rounds[-1].round_trip_s or 0.0)) > 0:
+        before = rounds[-1]
+        moved_s = given_up_s(late_s, record.seconds)
+        rounds[-1] = replace(
+            before, seconds=before.seconds + moved_s, overlap_s=before.overlap_s - moved_s
+        )
+    return replace(precopy, rounds=(*rounds, with_reconnect_stats(record, precopy)))
 
 
 # ---- Resuming a round after its connection broke

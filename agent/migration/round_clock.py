@@ -14,6 +14,11 @@ QUEUED_SHARE_MAX = 0.08
 """A busy node acknowledges late, which looks like a queue and would overstate the next rate."""
 
 
+def given_up_s(queued_s: float, duration_s: float) -> float:
+    """Return what `RoundClock.duration_s` has left out of a round that queued for `queued_s`."""
+    return min(queued_s, duration_s * QUEUED_SHARE_MAX / (1 - QUEUED_SHARE_MAX))
+
+
 @dataclass(frozen=True, slots=True)
 class WrittenRound:
     """When the sender began a round, and when the sockets had accepted all of it."""

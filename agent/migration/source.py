@@ -67,7 +67,7 @@ from agent.migration.precopy import (
     handle_reconnect,
     reset_reconnect_stats,
     start_round,
-    with_reconnect_stats,
+    with_round,
     with_wait_for_ack,
 )
 from agent.migration.reconnect_events import ConnectionBroken
@@ -173,9 +173,7 @@ def step(
             report = progress_report(order, context, at, precopy, moved_pages=record.pages)
             return replace(state, precopy=replace(precopy, latest_progress=record)), (report,)
         case Copying(precopy, is_acked), RoundSent(_, record):
-            precopy = replace(
-                precopy, rounds=(*precopy.rounds, with_reconnect_stats(record, precopy))
-            )
+            precopy = with_round(precopy, record)
             if is_acked:
                 return _after_round(precopy, order, context, now)
             if can_go_on(precopy, order, context):

@@ -79,7 +79,7 @@ def explained_data(row: AttemptRow) -> api.Explained | None:
     prediction = row.predicted
     if prediction is None or row.blackout_s is None:
         return None
-    if row.outcome is not Outcome.COMPLETED or not row.closed:
+    if row.outcome is not Outcome.COMPLETED or not row.closed or row.memory_lost:
         return None
     predicted, actual = prediction.forecast, measured_figures(row)
     errors = {
@@ -94,6 +94,8 @@ def explained_data(row: AttemptRow) -> api.Explained | None:
         _cpu_share(row),
     )
     sent = _sent_ratio(row, prediction)
+    causes = [*_fixed_causes(row, prediction), *_rate_causes(goodput, dirtying, sent, cpu)]
+    blackout_note = _blackout_note(actual["blackout_s"], predicted.blackout_s)
     return {
         "within_bounds": not outside,
         "outside": outside,
@@ -104,9 +106,7 @@ def explained_data(row: AttemptRow) -> api.Explained | None:
         "dirtying_ratio": dirtying,
         "travelled_ratio": sent,
         "cpu_share": cpu,
-        "sentence": explain_error(
-            errors, [*_fixed_causes(row, prediction), *_rate_causes(goodput, dirtying, sent, cpu)]
-        ),
+        "sentence": explain_error(errors, causes, blackout_note),
     }
 
 
@@ -130,7 +130,7 @@ def measured_setup_s(row: AttemptRow) -> float:
     assert row.ended_at is not None, "only an attempt that has ended can be measured"
     # The last round is a part of the blackout, except in post-copy.
     rounds = row.rounds if Step.PULL.value in dict(row.steps) else row.rounds[:-1]
-    inside = sum(record.seconds for record in rounds)
+    inside = sum(record.seconds + record.stood_s for record in rounds)
     inside += sum(seconds for _, seconds in row.parts)
     return max(0.0, row.ended_at - row.asked_at - row.waited_s - inside)
 
@@ -199,7 +199,7 @@ def _fixed_causes(row: AttemptRow, prediction: Prediction) -> list[Cause]:
         ),
         ("the blackout", measured_figures(row)["blackout_s"], forecast.blackout_s),
     )
-    return [
+    causes = [
         Cause(
             f"{name} took {format_duration(took_s)} instead of {format_duration(expected.likely)}",
             took_s > expected.likely,
@@ -207,6 +207,21 @@ def _fixed_causes(row: AttemptRow, prediction: Prediction) -> list[Cause]:
         for name, took_s, expected in parts
         if abs(took_s - expected.likely) > TOLERANCE * forecast.total_s.likely
     ]
+    stood_s = sum(record.stood_s for record in row.rounds)
+    if stood_s > TOLERANCE * forecast.total_s.likely:
+        causes.append(Cause(f"the connection was down for {format_duration(stood_s)}", True))
+    return causes
+
+
+def _blackout_note(blackout_s: float, predicted: Figure) -> str:
+    """Name a blackout outside its range. It is too short to show in the total time."""
+    if _is_within_bounds(blackout_s, predicted):
+        return ""
+    side = "above" if blackout_s > predicted.most else "below"
+    return (
+        f"The blackout of {format_duration(blackout_s)} was {side} its predicted range of "
+        f"{format_duration(predicted.least)} to {format_duration(predicted.most)}."
+    )
 
 
 def _rate_causes(goodput: float, dirtying: float, sent: float, cpu: float) -> list[Cause]:
@@ -223,17 +238,20 @@ def _rate_causes(goodput: float, dirtying: float, sent: float, cpu: float) -> li
     return causes
 
 
-def explain_error(errors: dict[str, float], causes: list[Cause]) -> str:
-    """Explain the prediction error in one sentence. What worked against it follows "although"."""
+def explain_error(errors: dict[str, float], causes: list[Cause], blackout_note: str) -> str:
+    """Explain the prediction error. What worked against it follows "although"."""
     if max(abs(errors[name]) for name in ("total_s", "wire_bytes")) <= TOLERANCE:
+        if blackout_note:
+            return f"Total time and bytes as predicted. {blackout_note}"
         return "As predicted."
     is_slower = errors["total_s"] > 0
     reasons = "; ".join(cause.text for cause in causes if cause.is_slower == is_slower)
     against = " and ".join(cause.text for cause in causes if cause.is_slower != is_slower)
     return (
         f"Total time {errors['total_s']:+.0%} against the prediction: "
-        f"{reasons or 'no single cause stands out'}{against and f', although {against}'}."
-    )
+        f"{reasons or 'no single cause stands out'}{against and f', although {against}'}. "
+        f"{blackout_note}"
+    ).rstrip()
 
 
 # ---- Responses to estimate requests

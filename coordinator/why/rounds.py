@@ -74,8 +74,7 @@ def lost_s(rounds: Sequence[RoundRecord], expected_bytes_per_s: float) -> float:
         (
             round_,
             round_.seconds
-            + round_.overlap_s
-            - (round_.round_trip_s or 0.0)
+            - max(0.0, (round_.round_trip_s or 0.0) - round_.overlap_s)
             - round_.wire_bytes / expected_bytes_per_s,
         )
         for round_ in rounds

@@ -303,7 +303,7 @@ class RoundRecord:
       buffer or its connection broke.
     - `round_trip_s`: between source and target, as measured when they connected; None if unknown.
     - `guest_wait_s`: in post-copy, for how long the guest waited for any page; None if unknown.
-    - `overlap_s`: the part of its round trip in which the source had already gone on.
+    - `overlap_s`: the part of the wait for its acknowledgement in which the source had gone on.
     """
 
     round: int

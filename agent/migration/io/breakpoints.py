@@ -22,8 +22,15 @@ HOLD_MAX_S = 10.0
 TARGET_STEPS = (Step.RESERVE, Step.RESUME)
 """The steps that the target reports. The source reports the others."""
 
-IMPLIED_STEPS = {Step.PAUSE: Step.STOP_DECISION, Step.COMMIT: Step.STORAGE}
-"""For a step, the one before it, through which the source may pass within one transition."""
+IMPLIED_STEPS = {
+    Step.PAUSE: (Step.STOP_DECISION,),
+    Step.STORAGE: (Step.LAST_PAGES,),
+    Step.COMMIT: (Step.LAST_PAGES, Step.STORAGE),
+}
+"""For a step, those before it through which the source may pass within one transition.
+
+A post-copy does not wait for its last pages.
+"""
 
 RESET_REASON = "an existing connection was forcibly closed by the remote host."
 
@@ -74,8 +81,7 @@ def _steps_reached(side: Side) -> Iterator[Step]:
         return
     if isinstance(side, SourceSide):
         step = source_states.current_step(side.state)
-        if step in IMPLIED_STEPS:
-            yield IMPLIED_STEPS[step]
+        yield from IMPLIED_STEPS.get(step, ())
         yield step
     elif (step := target_states.current_step(side.state)) in TARGET_STEPS:
         yield step

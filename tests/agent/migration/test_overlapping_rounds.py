@@ -7,6 +7,7 @@ import pytest
 from agent.actions import SendRound, SendToPeer
 from agent.events import PeerMessageReceived, RoundSent
 from agent.migration.reconnect_events import ConnectionBroken, Reconnect
+from agent.migration.round_clock import RoundClock, WrittenRound
 from agent.migration.source import step
 from agent.migration.source_states import AwaitingRoundAck, Copying, Pausing, PrecopyProgress
 from protocol.messages import RoundReceived, RoundRecord
@@ -43,7 +44,7 @@ def test_next_round_does_not_wait_for_the_acknowledgement():
 
 
 @pytest.mark.parametrize(
-    ("now", "seconds", "overlap_s"), [(1.13, 1.03, 0.1), (1.1, 1.0, 0.1), (1.06, 1.0, 0.06)]
+    ("now", "seconds", "overlap_s"), [(1.13, 1.0, 0.13), (1.1, 1.0, 0.1), (1.06, 1.0, 0.06)]
 )
 def test_acknowledgement_corrects_the_round(now, seconds, overlap_s):
     (record,) = acknowledge(send(FIRST)[0], 0, now).precopy.rounds
@@ -53,12 +54,30 @@ def test_acknowledgement_corrects_the_round(now, seconds, overlap_s):
     assert record.sending_s == pytest.approx(now - 0.1)
 
 
+@pytest.mark.parametrize("late_s", [0.0, 0.03, 2.0])
+def test_late_acknowledgement_counts_in_only_one_of_two_rounds(late_s):
+    acknowledged_s = 1.1 + late_s
+    ended_s = acknowledged_s + 0.5
+    clock = RoundClock(0.1)
+    clock.on_acknowledged(WrittenRound(0.0, 1.0, FIRST.wire_bytes), acknowledged_s)
+    second = replace(FIRST, round=1, seconds=clock.duration_s(WrittenRound(1.0, 1.0, 0), ended_s))
+
+    state = acknowledge(send(FIRST)[0], 0, acknowledged_s)
+    state, _ = step(state, RoundSent(A, second), ORDER, here(), ended_s)
+
+    rounds = state.precopy.rounds
+    assert sum(record.seconds for record in rounds) == pytest.approx(ended_s)
+    assert rounds[0].sending_s == pytest.approx(1.0 + late_s)
+
+
 def test_pause_does_not_wait_and_the_target_is_not_told_that_the_next_round_is_the_last():
     state, actions = send(CONVERGED)
 
     assert isinstance(state, Pausing)
     assert not any(isinstance(action, SendToPeer) for action in actions)
-    assert acknowledge(state, 1, 1.15).switchover.precopy.rounds[1].seconds == pytest.approx(1.05)
+    record = acknowledge(state, 1, 1.15).switchover.precopy.rounds[1]
+    assert record.sending_s == pytest.approx(1.05)
+    assert record.seconds == 1, "the rest has passed in the blackout"
 
 
 @pytest.mark.parametrize(

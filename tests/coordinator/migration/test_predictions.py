@@ -11,6 +11,7 @@ from coordinator.store.prediction_row import Prediction
 from coordinator.store.rows import AttemptRow
 from protocol.messages import RoundRecord, Savings, Spread
 from protocol.names import Outcome
+from protocol.units import format_duration
 from tests.coordinator.migration.samples import PREDICTION, completed
 from tests.coordinator.plan_harness import PlanHarness
 
@@ -127,6 +128,31 @@ def test_long_blackout_is_named_as_a_cause() -> None:
     explanation = explained_data(row(parts=(("pause", 1.0),), ended_at=100.04))
 
     assert "prediction: the blackout took 1.0 s instead of" in explanation["sentence"]
+
+
+def test_blackout_outside_its_range_is_named_although_the_total_is_as_predicted() -> None:
+    blackout_s = 2 * PREDICTION.forecast.blackout_s.most
+
+    sentence = explained_data(row(parts=(("pause", blackout_s),)))["sentence"]
+
+    assert "As predicted." not in sentence
+    assert f"blackout of {format_duration(blackout_s)} was above" in sentence
+
+
+def test_broken_connection_is_named_and_is_no_part_of_the_setup() -> None:
+    first, *later = row().rounds
+    broken = row(
+        rounds=(replace(first, resumed=1, stood_s=9.0), *later), ended_at=row().ended_at + 9
+    )
+
+    explanation = explained_data(broken)
+
+    assert explanation["setup_s"] == pytest.approx(explained_data(row())["setup_s"])
+    assert "the connection was down for 9.0 s" in explanation["sentence"]
+
+
+def test_migration_that_lost_its_guest_is_not_compared_with_its_forecast() -> None:
+    assert explained_data(row(memory_lost="Lost the source.")) is None
 
 
 def test_error_without_a_large_cause_says_so() -> None:
