@@ -13,7 +13,7 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from hvlab._client_errors import (
+from protocol.client.errors import (
     EXIT_FAILED,
     EXIT_INCONCLUSIVE,
     EXIT_NO_API,

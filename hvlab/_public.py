@@ -1,10 +1,8 @@
 """The names of the `hvlab` package, which imports this when one of them is first used."""
 
-from hvlab.calls import Call
 from hvlab.clients import Clients
 from hvlab.errors import Failed, Inconclusive, LabError, NotSeen, Refused, Unreachable, Violated
 from hvlab.faults import ArmedFault, Fault, FaultName
-from hvlab.gaps import Gap
 from hvlab.io.experiment import run_experiment
 from hvlab.lab import Lab
 from hvlab.remoting import (
@@ -30,6 +28,8 @@ from hvlab.state import (
     Votes,
     Witness,
 )
+from protocol.client.calls import Call
+from protocol.client.gaps import Gap
 
 __all__ = [
     "ArmedFault",

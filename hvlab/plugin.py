@@ -19,8 +19,8 @@ from hvlab.errors import is_expected
 
 if TYPE_CHECKING:
     from hvlab._plugin.fixtures import Shared
-    from hvlab.io.command import Command
     from hvlab.lab import Lab
+    from protocol.client.io.batch import Command
 
 __tracebackhide__ = is_expected
 
@@ -43,7 +43,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", MARKER)
     if accelerator := config.getoption("hvlab_accelerator", None):
-        from hvlab._packaging.paths import ACCELERATOR_VARIABLE
+        from protocol.io.packages import ACCELERATOR_VARIABLE
 
         # Through the environment it also reaches the labs of the user's own fixtures.
         patch = pytest.MonkeyPatch()
@@ -176,7 +176,7 @@ def cluster(request: pytest.FixtureRequest, _shared: "Shared") -> Iterator["Lab"
 @pytest.fixture(scope="session")
 def _command() -> Iterator["Command"]:
     """The process that owns all labs of this session. Only the first lab waits for imports."""
-    from hvlab.io.command import Command
+    from protocol.client.io.batch import Command
 
     command = Command(holds_fork_server=True)
     yield command

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from hvlab.errors import LabError
-from hvlab.gaps import Gap
+from protocol.client.gaps import Gap
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -14,9 +14,9 @@ import hypothesis
 import pytest
 import uvloop
 
-from hvlab._packaging.paths import PACKAGES
-from hvlab.io.fork_server import use_fork_server
 from lab.process.watchdog import use_watchdog
+from protocol.io.fork_server import use_fork_server
+from protocol.io.packages import PACKAGES
 from tests.support import costs, forking, scheduling, tiers
 from tests.support.failure_logs import ATTACHED, FailureLogs
 from tests.support.tiers import Tier

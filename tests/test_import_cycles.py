@@ -4,7 +4,7 @@ from graphlib import CycleError, TopologicalSorter
 
 import pytest
 
-from hvlab._packaging.paths import PACKAGES
+from protocol.io.packages import PACKAGES
 from tests.support.imports import import_graph, imported_modules
 
 # Modules with a class whose parts refer back to it. They may import it for annotations only.

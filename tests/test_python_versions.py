@@ -6,8 +6,8 @@ import tomllib
 
 import pytest
 
-from hvlab._packaging.paths import ROOT
 from lab.containers.image import BASE_IMAGE
+from protocol.io.packages import ROOT
 from tests.support.pythons import NEWEST_PYTHON, OLDEST_PYTHON, SUPPORTED
 
 (IMAGE_PYTHON,) = re.findall(r"BASE=python:([\d.]+)", (ROOT / "compose/Dockerfile").read_text())

@@ -12,8 +12,14 @@ from cli.io.http import Http
 from cli.paths import path as path_of
 from cli.session import Reads
 from cli.sse import ServerEvent
-from hvlab.io.client import PREFIX, RETRY_INTERVAL_S, RETRY_TIMEOUT_S, STATUS, ApiClient
-from hvlab.io.http import redact
+from protocol.client.io.api_client import (
+    PREFIX,
+    RETRY_INTERVAL_S,
+    RETRY_TIMEOUT_S,
+    STATUS,
+    ApiClient,
+)
+from protocol.client.io.http import redact
 from protocol.error_codes import ErrorCode
 from protocol.io import timeouts
 

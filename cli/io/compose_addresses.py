@@ -18,7 +18,7 @@ from cli.docker_commands import (
     ComposeAddresses,
     compose_project,
 )
-from hvlab.io.site import find_project, service_containers
+from protocol.client.io.site import find_project, service_containers
 
 
 def port_variable(vm: str) -> str:

@@ -13,8 +13,8 @@ import h11
 
 from cli.errors import NoApi, UsageError, error_for_response
 from cli.sse import EventReader, ServerEvent, StreamTooLong
-from hvlab.io.http import TIMED_OUT, Transport, lost_response, redact
-from hvlab.io.token import configured_token
+from protocol.client.io.http import TIMED_OUT, Transport, lost_response, redact
+from protocol.client.io.token import configured_token
 from protocol.io.tls import CA_VARIABLE, client_context, explain_handshake, repeat_handshake
 
 STREAM_IDLE_TIMEOUT_S = 60.0

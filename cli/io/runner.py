@@ -39,8 +39,8 @@ from cli.mistakes.doubts import doubts
 from cli.mistakes.help_words import move_leading_help, respell_help
 from cli.pwsh.options import ShellOptions
 from cli.session import Command, CommonOptions
-from hvlab.io.client import RETRY_TIMEOUT_S
-from hvlab.io.http import ACCEPTS_ANY_RELEASE
+from protocol.client.io.api_client import RETRY_TIMEOUT_S
+from protocol.client.io.http import ACCEPTS_ANY_RELEASE
 from protocol.naming import escape_controls
 
 INTERRUPTED = 130

@@ -151,7 +151,7 @@ class LiveSession:
 
     def pack_files(self, files: dict[str, str]) -> dict[str, Any]:
         from hvlab.errors import Refused  # deferred: rarely needed
-        from hvlab.io.program_files import pack_files
+        from protocol.client.io.program_files import pack_files
 
         try:
             return pack_files(files)
@@ -160,8 +160,8 @@ class LiveSession:
 
     def convert_container_image(self, path: Path) -> str:
         from hvlab.errors import Refused  # deferred: rarely needed
-        from hvlab.io.container_images import convert_image
-        from hvlab.io.site import Site, find_console
+        from protocol.client.io.container_images import convert_image
+        from protocol.client.io.site import Site, find_console
 
         container = None if self._has_own_lab else find_console(self.api.url)
         try:

@@ -18,7 +18,7 @@ from cli.io.client import Client
 from cli.io.http import Http
 from cli.paths import path as path_of
 from console.model.state import CLUSTER, EVENTS_MAX, ClusterState, Data
-from hvlab.io.client import PREFIX, is_downgrade
+from protocol.client.io.api_client import PREFIX, is_downgrade
 from protocol.io import timeouts
 
 FindApis = Callable[[], Sequence[str]]

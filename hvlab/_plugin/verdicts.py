@@ -14,10 +14,10 @@ from hvlab._plugin.lab_uses import fixture_values, labs_of, missed_resets, new_f
 from hvlab._plugin.names import GAP, IGNORED, SLOW
 from hvlab._plugin.notes import take_notes
 from hvlab.errors import Inconclusive, Violated, is_expected
-from hvlab.gaps import Gap
-from hvlab.io.journal import JournalReader
 from hvlab.lab._failure_report import sections, whole_consoles
 from hvlab.lab._lifetime import Lifetime
+from protocol.client.gaps import Gap
+from protocol.client.io.journal import JournalReader
 
 __tracebackhide__ = is_expected
 

@@ -11,11 +11,11 @@ from collections.abc import Awaitable, Iterable, Mapping
 from pathlib import Path
 from typing import Any
 
-import hvlab._client_errors as client_errors
+import protocol.client.errors as client_errors
 from hvlab.errors import Inconclusive, Refused, Unreachable, is_expected
-from hvlab.io.client import RETRY_TIMEOUT_S, ApiClient
-from hvlab.io.http import Transport, lost_response, redact
-from hvlab.io.token import configured_token
+from protocol.client.io.api_client import RETRY_TIMEOUT_S, ApiClient
+from protocol.client.io.http import Transport, lost_response, redact
+from protocol.client.io.token import configured_token
 
 __tracebackhide__ = is_expected
 

@@ -5,11 +5,11 @@ import threading
 from collections.abc import Callable
 from ipaddress import ip_address
 
-from hvlab._packaging.paths import child_environment
 from hvlab.errors import Refused, is_expected
-from hvlab.io.command import Command, in_thread
-from hvlab.io.site import Site
 from hvlab.state import Vm
+from protocol.client.io.batch import Command, in_thread
+from protocol.client.io.site import Site
+from protocol.io.packages import child_environment
 
 __tracebackhide__ = is_expected
 

@@ -6,8 +6,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 from hvlab.errors import is_expected
-from hvlab.io.command import Command, in_thread
-from hvlab.io.site import Site
+from protocol.client.io.batch import Command, in_thread
+from protocol.client.io.site import Site
 
 __tracebackhide__ = is_expected
 

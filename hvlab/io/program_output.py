@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from hvlab.errors import Refused, is_expected
-from hvlab.io.site import Site
+from protocol.client.io.site import Site
 
 __tracebackhide__ = is_expected
 

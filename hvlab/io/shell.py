@@ -8,12 +8,12 @@ import signal
 from collections.abc import Sequence
 from io import FileIO
 
-from hvlab._packaging.paths import child_environment
 from hvlab.errors import Inconclusive, Refused, is_expected
 from hvlab.io import timeouts
-from hvlab.io.command import ERRORS, HVLAB, in_thread
-from hvlab.io.processes import start_child
 from hvlab.remoting import ScriptResult, script_result
+from protocol.client.io.batch import ERRORS, HVLAB, in_thread
+from protocol.io.packages import child_environment
+from protocol.io.processes import start_child
 
 __tracebackhide__ = is_expected
 

@@ -9,7 +9,7 @@ import types
 from collections.abc import Callable
 from contextlib import AbstractAsyncContextManager
 
-from hvlab._packaging.paths import ROOT
+from protocol.io.packages import ROOT
 
 _source = types.ModuleType(__name__)
 _loader = importlib.machinery.SourceFileLoader(__name__, str(ROOT / "protocol/io/timeouts.py"))

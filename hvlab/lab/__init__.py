@@ -16,13 +16,13 @@ from typing import Any, Self
 
 from hvlab.errors import Refused, is_expected
 from hvlab.io import redirects
-from hvlab.io.command import in_thread
 from hvlab.lab._faults import LabFaults
 from hvlab.lab._guests import LabGuests
 from hvlab.lab._lifetime import OPEN, Lifetime
 from hvlab.lab._scripts import LabScripts
 from hvlab.lab._vms import LabVms
 from hvlab.remoting import WinrmEndpoint
+from protocol.client.io.batch import in_thread
 
 __tracebackhide__ = is_expected
 

@@ -10,12 +10,12 @@ from urllib.parse import quote
 from hvlab.errors import LabError, in_python_terms, is_expected
 from hvlab.io import redirects
 from hvlab.io.api import Api
-from hvlab.io.command import Command
 from hvlab.io.guest_ports import PortForwards
 from hvlab.lab._check import Check
 from hvlab.lab._connection import Argument, Connection, Option, as_flags
 from hvlab.lab._lifetime import Lifetime
 from hvlab.remoting import WinrmEndpoint
+from protocol.client.io.batch import Command
 
 __tracebackhide__ = is_expected
 

@@ -11,7 +11,7 @@ from typing import Any
 from hvlab.errors import Failed, Refused, is_expected
 from hvlab.io.api import Api
 from hvlab.io.guest_resets import guest_resets
-from hvlab.io.site import Site
+from protocol.client.io.site import Site
 
 __tracebackhide__ = is_expected
 

@@ -13,8 +13,8 @@ from typing import Any
 
 from hvlab.errors import LabError, Refused, is_expected
 from hvlab.io.api import Api
-from hvlab.io.command import BATCH, Command, CommandPool, in_thread
-from hvlab.io.site import Site, find_site
+from protocol.client.io.batch import BATCH, Command, CommandPool, in_thread
+from protocol.client.io.site import Site, find_site
 
 __tracebackhide__ = is_expected
 

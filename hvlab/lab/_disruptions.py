@@ -6,8 +6,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from hvlab.errors import Inconclusive, Refused, is_expected
-from hvlab.io.command import Command
 from hvlab.state import Disruption, read
+from protocol.client.io.batch import Command
 
 __tracebackhide__ = is_expected
 

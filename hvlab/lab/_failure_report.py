@@ -11,10 +11,10 @@ from urllib.parse import quote
 
 from hvlab.errors import LabError
 from hvlab.io import timeouts
-from hvlab.io.calls import read_calls
 from hvlab.io.guest_resets import linux_rows
 from hvlab.lab._disruptions import read_account
 from hvlab.lab._lifetime import Lifetime
+from protocol.client.io.calls import read_calls
 
 OUTPUT_LINES, LOG_LINES, LINE_LENGTH_MAX = 60, 15, 500
 EVENTS_TIMEOUT_S = 10.0

@@ -13,9 +13,9 @@ from hvlab.faults import (
     FaultName,
     FaultOptions,
 )
-from hvlab.io.command import in_thread
 from hvlab.lab._base import LabBase, _python_terms
 from hvlab.lab._connection import as_flags
+from protocol.client.io.batch import in_thread
 
 __tracebackhide__ = is_expected
 

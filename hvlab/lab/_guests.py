@@ -7,7 +7,6 @@ from typing import Any
 
 from hvlab.errors import Refused, is_expected
 from hvlab.io import redirects
-from hvlab.io.command import in_thread
 from hvlab.io.guest_ports import PortProbe, find_port
 from hvlab.io.program_exec import exec_script, run_in_program
 from hvlab.io.program_output import read_output, require_program
@@ -16,6 +15,7 @@ from hvlab.lab._base import LabBase
 from hvlab.lab._port_wait import PortWait
 from hvlab.remoting import CommandFailed, CommandResult
 from hvlab.state import Vm, read
+from protocol.client.io.batch import in_thread
 
 __tracebackhide__ = is_expected
 

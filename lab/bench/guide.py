@@ -4,7 +4,6 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 
-from hvlab.io.fork_server import use_fork_server
 from lab.bench.benchmark import (
     Options,
     PartResult,
@@ -17,6 +16,7 @@ from lab.bench.experiment.theory import TOLERANCE
 from lab.bench.guide_claims import CLAIMS, Claim, Finding, judge, judge_theory
 from lab.common.errors import TopologyError
 from lab.report.page import TONES, Section, Table
+from protocol.io.fork_server import use_fork_server
 
 THEORY = f"Where the link is the limit, the copy is within {TOLERANCE * 100:g} % of theory"
 INTERVALS = "A ratio has its 95 % confidence interval."

@@ -9,7 +9,6 @@ from statistics import median
 
 import psutil
 
-from hvlab._packaging.paths import child_environment
 from lab.bench.benchmark import (
     Options,
     PartResult,
@@ -22,6 +21,7 @@ from lab.common.errors import LabError
 from lab.process.home import Home
 from lab.report.page import Table
 from lab.verify.checker.evidence import Evidence
+from protocol.io.packages import child_environment
 
 RATIO_MAX, GROWTH_MAX = 20.0, 1.1
 TOPOLOGY = """

@@ -9,12 +9,12 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 
 from cli.io.client import Client
-from hvlab._packaging.paths import ROOT
 from lab.common.errors import LabError
 from lab.deploy.cluster import Cluster
 from lab.deploy.supervisor import stop_lab
 from lab.process.home import Home
 from lab.process.interrupts import uninterrupted
+from protocol.io.packages import ROOT
 
 LAB = "bench"
 _MAIN = "import sys; from hvlab._root import main; sys.exit(main())"

@@ -14,7 +14,6 @@ import uvloop
 
 from cli.pwsh.io.install import OFFLINE, NoPowerShell, require_pwsh
 from cli.pwsh.io.launch import prepare
-from hvlab._packaging.paths import child_environment
 from lab.bench.benchmark import (
     Options,
     PartResult,
@@ -28,6 +27,7 @@ from lab.common.errors import LabError
 from lab.process.home import Home
 from lab.report.page import Table
 from lab.verify.checker.evidence import Evidence
+from protocol.io.packages import child_environment
 
 START_RATIO_MAX = 3.0
 COMMAND = "Get-ClusterNode"

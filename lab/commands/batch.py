@@ -14,11 +14,11 @@ import typer
 from cli.errors import EXIT_OK, CliError, UsageError
 from cli.io.runner import Program, invoke
 from cli.session import Json, examples
-from hvlab.io.fork_server import use_fork_server
 from lab.commands.labs import ReapingRunner
 from lab.commands.program import program
 from lab.commands.replies import print_reply
 from lab.common.errors import LabError
+from protocol.io.fork_server import use_fork_server
 from protocol.io.text_file import read_input_line
 
 KNOWN_ERRORS = (CliError, LabError)

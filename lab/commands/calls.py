@@ -7,8 +7,8 @@ from typing import Annotated
 import typer
 
 from cli.session import Json, examples
-from hvlab.io.calls import read_calls
 from lab.commands.labs import LabName, find_lab, print_json
+from protocol.client.io.calls import read_calls
 
 
 def calls(

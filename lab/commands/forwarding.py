@@ -36,7 +36,7 @@ def console_at(api: str) -> str | None:
     """Return the console's container, if this is the published API of a Compose lab."""
     if not api or lab_at(api) or shutil.which("docker") is None:
         return None
-    from hvlab.io.site import find_console  # deferred: most commands do without it
+    from protocol.client.io.site import find_console  # deferred: most commands do without it
 
     with contextlib.suppress(ValueError):  # not a URL
         return find_console(api)
@@ -61,7 +61,7 @@ def not_applied_at(api: str) -> list[str]:
 @functools.lru_cache(maxsize=1)
 def _not_applied_in_console(api: str, _period: float) -> list[str]:
     if container := console_at(api):
-        from hvlab.io.site import Site
+        from protocol.client.io.site import Site
 
         argv = Site(container=container).module("lab", "status", "--json")
         with contextlib.suppress(subprocess.SubprocessError, ValueError):  # as when it is paused
@@ -74,7 +74,7 @@ def _not_applied_in_console(api: str, _period: float) -> list[str]:
 
 def run_in_console(container: str, args: Sequence[str]) -> int:
     """Return the command's exit code."""
-    from hvlab.io.site import Site
+    from protocol.client.io.site import Site
 
     site = Site(container=container)
     columns = shutil.get_terminal_size(fallback=(0, 0)).columns

@@ -22,8 +22,6 @@ from cli.errors import UsageError
 from cli.io.runner import LiveRunner, prompt_terminal, run
 from cli.io.terminal import Terminal
 from cli.session import Json, examples
-from hvlab._packaging.paths import child_environment
-from hvlab.io.http import ACCEPTS_ANY_RELEASE
 from lab.common.errors import LabError, NoSuchLab, TopologyChanged
 from lab.deploy.applied import not_applied
 from lab.deploy.shared_folder import shared_lab
@@ -32,7 +30,9 @@ from lab.process.home import FAULT_LIST, WINRM_HOST, Home, LabRecord, find_recor
 from lab.process.interrupts import cancel_on_signals
 from lab.process.procfs import boot_id
 from lab.process.wsl import is_wsl
+from protocol.client.io.http import ACCEPTS_ANY_RELEASE
 from protocol.io.log_rotation import old_log
+from protocol.io.packages import child_environment
 from protocol.naming import node_name, resolve
 from protocol.units import plural
 from protocol.windows.personalities import Personality
@@ -328,7 +328,7 @@ def up(
     If the lab exists, resume it with its VMs, disks, settings and log, and apply what has changed
     in the topology. That deletes no VM or disk. Without TOPOLOGY, an existing lab keeps its own.
     """
-    from hvlab.io.fork_server import use_fork_server
+    from protocol.io.fork_server import use_fork_server
 
     if not rootless:
         ctx.with_resource(use_fork_server())  # it starts while the rest is imported

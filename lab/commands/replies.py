@@ -1,4 +1,4 @@
-"""The replies that `hvlab.io.command` reads from the processes that work for a test."""
+"""The replies that `protocol.client.io.batch` reads from the processes that work for a test."""
 
 import json
 

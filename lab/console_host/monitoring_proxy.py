@@ -20,10 +20,10 @@ from aiohttp import hdrs, web
 
 from console.model.access import foreign_sender
 from coordinator.access import Tokens, Verdict, authorize
-from hvlab.io.token import configured_token
 from lab.console_host.launch import load_tokens
 from lab.containers.complete_file import CONSOLE_TOKEN_FILE
 from lab.containers.compose_file import READ_ONLY_TOKEN_FILE
+from protocol.client.io.token import configured_token
 
 BACKEND_PORTS = {9090: 19090, 3000: 13000}
 """The ports of Prometheus and Grafana, by the port that is published for each."""

@@ -9,11 +9,11 @@ from collections.abc import AsyncGenerator
 from agent.network.tcp_state import ECHO_PORT, REDIS_PORT
 from cli.errors import CliError
 from console.live.client_gaps import Sample
-from hvlab._packaging.paths import child_environment
 from lab.common.errors import LabError
 from lab.net.clients.access import find_access
 from lab.process.home import LabRecord
 from protocol.guest_ports import client_port
+from protocol.io.packages import child_environment
 
 
 async def run_client(

@@ -11,11 +11,11 @@ from collections.abc import Callable
 from typing import Any
 
 from cli.io.client import Client
-from hvlab._packaging.paths import child_environment
 from lab.common.errors import LabError
 from lab.common.polling import until
 from lab.net.compose.docker import container, network, run_command
 from protocol.api.vms import Vm
+from protocol.io.packages import child_environment
 
 VM = "moving"
 MEMORY = "256MiB"

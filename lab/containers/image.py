@@ -8,10 +8,10 @@ import tomllib
 from collections.abc import Callable
 from pathlib import Path
 
-from hvlab._packaging.paths import package_files
 from lab.common.errors import LabError
 from lab.containers import debian, machine_image
 from lab.net.compose.docker import FOLDER, IMAGE, ROOT, check_engine, run_command, succeeds
+from protocol.io.packages import package_files
 
 BASE_IMAGE = "python:3.13-slim"
 """The Dockerfile's default base image."""

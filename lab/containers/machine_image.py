@@ -18,9 +18,9 @@ from collections.abc import Iterable, Iterator, Mapping
 from importlib.util import cache_from_source
 from pathlib import Path
 
-from hvlab._packaging.paths import PACKAGES
 from lab.common.errors import LabError
 from lab.net.compose.docker import PROGRAMS_LABEL, ROOT, run_command
+from protocol.io.packages import PACKAGES
 
 HOME = Path("/opt/hvlab")
 """The same path as in the Dockerfile."""

@@ -14,7 +14,6 @@ from pathlib import Path
 from typing import TypeVar, cast
 
 from hvlab import __version__
-from hvlab.io.site import Site
 from lab.common.errors import LabError, StartFailed
 from lab.containers import remote_worker
 from lab.containers.compose_file import CONSOLE
@@ -25,6 +24,7 @@ from lab.net.fabric.layout import COMPOSE, Fabric
 from lab.process.home import Home
 from lab.process.interrupts import uninterrupted
 from lab.topology.topology import Topology
+from protocol.client.io.site import Site
 
 REPLY_BYTES_MAX = 1 << 28
 CLEAN_UP_TIMEOUT_S = 120.0

@@ -26,7 +26,6 @@ from cli.errors import CliError
 from cli.pwsh.command_line import ALLOW_VARIABLE
 from cli.pwsh.io.install import REMEDY, find_pwsh, is_tested
 from cli.pwsh.io.trial import try_cmdlet
-from hvlab._packaging.paths import ACCELERATOR_VARIABLE, child_environment
 from lab.deploy import etcd
 from lab.net.compose import engine
 from lab.net.netns import rootless
@@ -36,6 +35,7 @@ from linux_image.io.cache import find_image
 from linux_image.io.packages import check_requirements
 from linux_image.recipe import BuildError, ImageError
 from protocol.errors import Refused
+from protocol.io.packages import ACCELERATOR_VARIABLE, child_environment
 from protocol.io.realtime import can_boost
 from protocol.names import VhdKind
 from protocol.processors import DEFAULT_PROCESSOR

@@ -11,9 +11,9 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from cli.io.runner import run
-from hvlab._packaging.paths import child_environment
 from lab.deploy.reaper import reap_orphans
 from lab.process.home import Home
+from protocol.io.packages import child_environment
 
 
 @contextlib.contextmanager

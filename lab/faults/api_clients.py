@@ -7,11 +7,11 @@ from urllib.parse import urlsplit
 
 from cli.errors import CliError, Inconclusive
 from cli.io.client import Client
-from hvlab.io.client import PREFIX
 from lab.common.errors import LabError
 from lab.deploy.leaders import leading_api
 from lab.faults.interface import Fault
 from protocol.api.attempts import Attempt
+from protocol.client.io.api_client import PREFIX
 
 READERS = 20
 

@@ -11,12 +11,12 @@ from typing import NoReturn
 
 import psutil
 
-from hvlab._packaging.paths import child_environment
 from lab.common.errors import LabError
 from lab.common.polling import until
 from lab.hosts.manifest import LOGS, read_manifest
 from lab.hosts.node_service import NodeService, Report
 from lab.hosts.supervisor import ONLY_ETCD, STOP_TIMEOUT_S, running_supervisor
+from protocol.io.packages import child_environment
 
 READY = "ready"
 SUPERVISOR = (sys.executable, "-m", "lab.hosts")

@@ -21,7 +21,6 @@ import psutil
 
 from cli.errors import CliError
 from coordinator.history.io.log_rotator import rotating
-from hvlab._packaging.paths import child_environment
 from lab.common.errors import LabError
 from lab.common.polling import Poll
 from lab.deploy import in_use
@@ -35,6 +34,7 @@ from protocol.io.local_addresses import (
     listening_socket,
 )
 from protocol.io.log_rotation import LogRotation
+from protocol.io.packages import child_environment
 from protocol.naming import escape_controls
 
 LOCK = Path(STATE) / "supervisor.lock"

@@ -1,4 +1,4 @@
-"""The fork server's processes, and a child's first steps. `hvlab.io.fork_server` has the protocol.
+"""The fork server's processes, and a child's first steps. `protocol.io.fork_server` has the protocol.
 
 There is one process for each group of programs, so that they import side by side. The coordinator
 and the agent are imported at once, and each other program when it is first requested.
@@ -20,7 +20,10 @@ import sys
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 
-from hvlab.io.fork_server import (
+from lab.process.namespaces import enter_descriptor
+from lab.process.preloading import ALWAYS_NEEDED, SHARED_MODULES, preload
+from lab.process.procfs import stat
+from protocol.io.fork_server import (
     DESCRIPTORS_MAX,
     PROGRAM_GROUPS,
     PROGRAMS,
@@ -28,9 +31,6 @@ from hvlab.io.fork_server import (
     Request,
     is_same_user,
 )
-from lab.process.namespaces import enter_descriptor
-from lab.process.preloading import ALWAYS_NEEDED, SHARED_MODULES, preload
-from lab.process.procfs import stat
 
 ARGUMENTS_FIELD = 45
 ENVIRONMENT_FIELD = 47

@@ -11,12 +11,12 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, Any
 
-from hvlab._packaging.paths import ROOT, child_environment
-from hvlab.io.fork_server import try_fork
 from lab.common.errors import LabError, StartFailed
 from lab.process import namespaces
 from lab.process.procfs import Process, descendants, is_running, send_signal, stat
 from protocol.io import timeouts
+from protocol.io.fork_server import try_fork
+from protocol.io.packages import ROOT, child_environment
 
 READY_LINE_BYTES_MAX = 64 * 1024
 LOG_TAIL_BYTES = 16 * 1024

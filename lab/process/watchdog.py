@@ -12,9 +12,9 @@ import subprocess
 import sys
 from collections.abc import Iterator
 
-from hvlab._packaging.paths import child_environment
 from lab.process.procfs import with_variable
 from lab.process.spawn import terminate
+from protocol.io.packages import child_environment
 
 TAGS_VARIABLE = "HVLAB_WATCHDOGS"
 """The tags of all watchdogs that watch a process, separated by spaces."""

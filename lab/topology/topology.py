@@ -16,7 +16,6 @@ from pydantic import BeforeValidator, Field, WithJsonSchema, model_validator
 from coordinator.io.api.setting_fields import topology_field, with_settings
 from coordinator.vms.checkpoints.io.schemas import CheckpointName
 from coordinator.vms.io.creation_schemas import CommandLine, Environment, Ports
-from hvlab._packaging.paths import ACCELERATOR_VARIABLE, ROOT
 from lab.common.errors import TopologyError
 from lab.topology.checks import check
 from lab.topology.condition import Condition, Difference
@@ -56,6 +55,7 @@ from lab.topology.values import (
 )
 from protocol import names
 from protocol.checkpoints.tree import CHECKPOINTS_MAX
+from protocol.io.packages import ACCELERATOR_VARIABLE, ROOT
 from protocol.io.text_file import read_text_file
 from protocol.processors import ACCELERATORS, DEFAULT_PROCESSOR, Accelerator
 from protocol.suggestions import closest_match

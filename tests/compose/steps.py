@@ -9,7 +9,6 @@ from pathlib import Path
 
 from cli.errors import Interrupted
 from cli.io import runner
-from hvlab._packaging.paths import child_environment
 from lab.common.errors import LabError
 from lab.containers import debian, image
 from lab.containers.complete_file import PULL_POLICY_VARIABLE
@@ -28,6 +27,7 @@ from lab.net.compose.docker import (
 from lab.net.compose.engine import Engine
 from lab.net.fabric.layout import COMPOSE
 from lab.process.interrupts import uninterrupted
+from protocol.io.packages import child_environment
 from tests.compose import toolchain
 from tests.compose.commands import check_commands
 from tests.compose.project import Note

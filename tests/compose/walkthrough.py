@@ -12,7 +12,6 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from cli.io.client import Client
-from hvlab._packaging.paths import child_environment
 from lab.common.errors import LabError
 from lab.common.polling import until
 from lab.containers.demo import hvlab, run_demo
@@ -25,6 +24,7 @@ from lab.net.compose.docker import (
     topology_path,
 )
 from lab.topology.topology import load_topology
+from protocol.io.packages import child_environment
 from protocol.tokens import TOKEN_VARIABLE
 from tests.compose import access, clients
 from tests.compose.project import TIMEOUT_S, Note, Project, expect

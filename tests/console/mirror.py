@@ -16,7 +16,7 @@ from playwright.sync_api import expect
 from cli.paths import path
 from console.model.scripts.lines import HVLAB, POWERSHELL, literal
 from console.model.scripts.translate import UNTRANSLATED
-from hvlab.io.client import PREFIX
+from protocol.client.io.api_client import PREFIX
 from tests.console.driver import open_console, running_lab
 from tests.live.cli import ROOT
 from tests.support.pwsh import PowerShell

@@ -14,7 +14,7 @@ from collections import deque
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
-from hvlab._packaging.paths import child_environment
+from protocol.io.packages import child_environment
 from tests.live.cli import ROOT, WITHIN_S, Cli
 from tests.support.doc_examples import fits
 

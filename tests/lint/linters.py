@@ -19,7 +19,7 @@ from cli.pwsh.io import download
 from cli.pwsh.io.build import COMPILER_SETTINGS
 from cli.pwsh.io.cache import cache_folder, locked
 from cli.pwsh.io.install import CHANNEL, COMPLETE, OFFLINE, require_pwsh
-from hvlab._packaging.paths import ROOT
+from protocol.io.packages import ROOT
 from tests.support.other_versions import run_with_retries
 from tests.support.source_files import GENERATED
 

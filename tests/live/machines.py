@@ -16,8 +16,8 @@ from pathlib import Path
 import psutil
 from pyroute2 import IPRoute
 
-from hvlab._packaging.paths import child_environment
 from lab.process.namespaces import run_in_namespace
+from protocol.io.packages import child_environment
 from tests.support.environment import without_settings
 from tests.support.unprivileged import NOBODY, unprivileged
 

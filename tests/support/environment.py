@@ -2,8 +2,8 @@
 
 import os
 
-from hvlab._packaging.paths import FORK_SERVER_VARIABLE
 from lab.process.watchdog import TAGS_VARIABLE
+from protocol.io.packages import FORK_SERVER_VARIABLE
 
 
 def without_settings(*kept):

@@ -9,9 +9,9 @@ import subprocess
 import sys
 import tempfile
 
-from hvlab._packaging.paths import ROOT, child_environment
-from hvlab.io.command import HVLAB
-from hvlab.io.processes import kill_group, start_child
+from protocol.client.io.batch import HVLAB
+from protocol.io.packages import ROOT, child_environment
+from protocol.io.processes import kill_group, start_child
 from tests.support.failure_logs import keep_home
 
 TIMEOUT_S = 240.0

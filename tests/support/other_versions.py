@@ -10,7 +10,7 @@ import subprocess
 
 from cli.pwsh.io.cache import cache_folder, locked
 from cli.pwsh.io.install import COMPLETE, TESTED_VERSIONS
-from hvlab._packaging.paths import ROOT
+from protocol.io.packages import ROOT
 from tests.support.pythons import NEWEST_PYTHON, install_conda_package, run_with_retries
 
 OLDEST_POWERSHELL = TESTED_VERSIONS[0]

@@ -13,7 +13,7 @@ import sys
 from cli.pwsh.io import download
 from cli.pwsh.io.cache import cache_folder, locked
 from cli.pwsh.io.install import CHANNEL, COMPLETE
-from hvlab._packaging.paths import ROOT
+from protocol.io.packages import ROOT
 
 SUPPORTED = re.findall(r"Python :: (3\.\d+)", (ROOT / "pyproject.toml").read_text())
 OLDEST_PYTHON = SUPPORTED[0]

@@ -2,7 +2,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from hvlab._packaging.paths import ROOT
+from protocol.io.packages import ROOT
 from tests.support import tiers
 from tests.support.tiers import Tier
 

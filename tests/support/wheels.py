@@ -6,7 +6,7 @@ import subprocess
 import sys
 
 from cli.pwsh.io.cache import locked
-from hvlab._packaging.paths import PACKAGES, ROOT
+from protocol.io.packages import PACKAGES, ROOT
 
 TIMEOUT_S = 300
 

@@ -4,7 +4,7 @@ using System.Threading.Tasks;
 
 namespace Hvlab;
 
-/// <summary>Finds the leader among the coordinators, by the rules of hvlab/io/leader.py.</summary>
+/// <summary>Finds the leader among the coordinators, by the rules of protocol/client/io/leader.py.</summary>
 static class Coordinators
 {
     public const int ProbeTimeoutMs = 1000;

@@ -15,7 +15,7 @@ from pathlib import Path
 
 from cli.pwsh.io.cache import cache_folder, locked
 from cli.pwsh.io.install import OFFLINE, REMEDY, NoPowerShell, require_pwsh
-from hvlab._client_errors import CliError
+from protocol.client.errors import CliError
 
 PACKAGE = Path(__file__).resolve().parent.parent
 BASE, MODULES, PROGRAMS = PACKAGE / "base", PACKAGE / "modules", PACKAGE / "bin"

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from pathlib import Path
 
-from hvlab._client_errors import CliError
+from protocol.client.errors import CliError
 from protocol.io import user_cache
 
 locked = user_cache.locked

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from cli.pwsh.io.cache import cache_folder, locked
 from cli.pwsh.io.download import LOGIN_VARIABLE
-from hvlab._client_errors import CliError
+from protocol.client.errors import CliError
 
 VARIABLE = "HVLAB_PWSH"
 TESTED_VERSIONS = ("7.5", "7.6")

@@ -10,10 +10,10 @@ from collections.abc import AsyncIterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from hvlab._packaging.paths import child_environment
 from lab.common.errors import LabError
 from lab.process.home import Home, LabRecord
 from protocol.io import timeouts
+from protocol.io.packages import child_environment
 
 if TYPE_CHECKING:
     from playwright.async_api import Browser, Page

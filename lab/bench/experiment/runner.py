@@ -16,7 +16,6 @@ import uvloop
 
 from agent.memory.io.guest_memory import available_bytes
 from cli.errors import CliError, RequestRefused
-from hvlab.io.site import Site
 from lab.bench.experiment import one_run
 from lab.bench.experiment.case import Case
 from lab.bench.experiment.conditions import Unsupported
@@ -46,6 +45,7 @@ from lab.net.fabric.layout import COMPOSE
 from lab.process.home import Home
 from lab.process.interrupts import interrupt_on_termination, uninterrupted
 from lab.topology.topology import Topology
+from protocol.client.io.site import Site
 from protocol.error_codes import ErrorCode
 from protocol.io.clock import boottime
 from protocol.units import exact_size, plural

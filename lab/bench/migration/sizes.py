@@ -10,7 +10,6 @@ from pathlib import Path
 
 import uvloop
 
-from hvlab._packaging.paths import ROOT
 from lab.bench import release
 from lab.bench.benchmark import Options, PartResult
 from lab.bench.experiment.stats import Note
@@ -23,6 +22,7 @@ from lab.common.polling import until
 from lab.deploy.cluster import Cluster, Data, make_topology, running_cluster
 from lab.process.home import Home, LabRecord
 from lab.process.procfs import descendants
+from protocol.io.packages import ROOT
 from protocol.units import exact_size
 
 RELEASES = ("c04dfc88", "16d3948d", "f40a36fa")

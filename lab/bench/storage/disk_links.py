@@ -11,7 +11,6 @@ from pathlib import Path
 
 import uvloop
 
-from hvlab._packaging.paths import ROOT
 from lab.bench import release
 from lab.bench.benchmark import Options, PartResult
 from lab.bench.experiment.testbed import blackout_s, migrate
@@ -27,6 +26,7 @@ from lab.process.home import Home
 from lab.topology.topology import builtin
 from protocol.api.vms import Vm
 from protocol.io.clock import boottime
+from protocol.io.packages import ROOT
 
 RELEASE = "0ae2bef6"
 MIB = 1 << 20

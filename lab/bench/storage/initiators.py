@@ -24,12 +24,12 @@ from agent.storage.iscsi.io.connection import Portal
 from agent.storage.iscsi.io.device import IscsiLun
 from agent.storage.iscsi.io.targets import Account, IscsiLuns, Settings
 from agent.storage.vhd.io.chain import Chain
-from hvlab._packaging.paths import child_environment
 from lab.bench.experiment.stats import Note, spread_text
 from lab.bench.labels import label
 from lab.bench.tgtd import TARGET, tgtd
 from lab.process.interrupts import shielding_children
 from lab.report.page import Table
+from protocol.io.packages import child_environment
 
 LUN_BYTES = 256 << 20
 MIB = 1 << 20

@@ -31,7 +31,6 @@ from agent.storage.iscsi.io.connection import Portal
 from agent.storage.iscsi.io.device import IscsiLun
 from agent.storage.iscsi.io.targets import Account, IscsiLuns, Settings
 from agent.storage.vhd.io.chain import Chain
-from hvlab._packaging.paths import child_environment
 from lab.bench.experiment.stats import Note
 from lab.bench.storage import initiators
 from lab.bench.storage.initiators import READS, RUN_S, WRITES, PairedResult, throughput
@@ -42,6 +41,7 @@ from protocol.auth.io.authenticator import NO_SECRET, Authenticator
 from protocol.auth.io.secret_file import read_secret
 from protocol.disks import DiskId, RegistrationKey, VolumeMode, key_prefix
 from protocol.io import timeouts
+from protocol.io.packages import child_environment
 from protocol.names import ClusterId, Epoch, Incarnation, VmName, VolumeName
 
 CLUSTER, EPOCH, VOLUME = ClusterId("bench"), Epoch(1), VolumeName("Volume1")

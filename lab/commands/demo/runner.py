@@ -16,7 +16,6 @@ from cli.errors import CliError
 from cli.io.client import Client
 from cli.io.runner import run
 from cli.io.terminal import Terminal
-from hvlab.io.fork_server import use_fork_server
 from lab.commands.demo import checks
 from lab.commands.demo import linux as linux_demo
 from lab.commands.demo.checks import Check
@@ -33,6 +32,7 @@ from lab.process.home import Home, LabRecord
 from lab.process.interrupts import cancel_on_signals, uninterrupted
 from lab.process.procfs import descendants, is_running
 from lab.topology.topology import Timing, Topology, builtin, load_topology
+from protocol.io.fork_server import use_fork_server
 
 TOPOLOGY_FILE = Path(__file__).with_name("topology.yaml")
 QUICK_TIMING = Timing.model_validate({"delay": "250ms", "threshold": 8})

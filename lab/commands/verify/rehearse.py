@@ -13,12 +13,12 @@ from cli.errors import Interrupted, UsageError, error_json
 from cli.io.event_loop import STOPPED
 from cli.io.runner import run
 from cli.session import Json, examples
-from hvlab.io.fork_server import use_fork_server
 from lab.commands.inventory import check_groups
 from lab.commands.labs import PersonalityOption, home, print_json, progress_printer
 from lab.commands.verify.scenarios import check_folders
 from lab.commands.verify.script_arguments import CommandWithScriptArguments
 from lab.process.interrupts import cancel_on_signals
+from protocol.io.fork_server import use_fork_server
 from protocol.units import parse_seconds
 
 if TYPE_CHECKING:

@@ -8,9 +8,9 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import IO
 
-from hvlab._packaging.paths import ROOT as ROOT
 from lab.common.errors import LabError
 from lab.process.namespaces import missing_capabilities
+from protocol.io.packages import ROOT as ROOT
 
 FOLDER = ROOT / "compose"
 PROJECT = "hvlab"

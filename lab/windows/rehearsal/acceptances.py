@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from cli.errors import UsageError
-from hvlab.gaps import Gap
+from protocol.client.gaps import Gap
 
 GAP = "gap"
 EXAMPLE = "'outage@patch.ps1:2=the VMs are for tests'"

@@ -3,9 +3,9 @@
 import re
 from pathlib import PurePath
 
-from hvlab.calls import Call
 from lab.windows.rehearsal.findings import Code, Cure, Finding, IgnoredError
 from lab.windows.rehearsal.run import describe_place
+from protocol.client.calls import Call
 from protocol.windows.personalities import Feature, Personality
 
 ADVICE = {

@@ -3,7 +3,6 @@
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
-from hvlab.calls import READING_VERBS, Call
 from lab.windows.rehearsal.failed_changes import was_made_good
 from lab.windows.rehearsal.faults.case import Case
 from lab.windows.rehearsal.faults.restarts import was_restarted
@@ -14,6 +13,7 @@ from lab.windows.rehearsal.run import ARRIVAL_EVENTS, NODE_STOPS, Place, Run, is
 from lab.windows.rehearsal.snapshot import Item
 from lab.windows.rehearsal.stops import find_stops, vm_of
 from lab.windows.rehearsal.writes import Effect, failback_nodes, has_effect, is_move, writes_of
+from protocol.client.calls import READING_VERBS, Call
 from protocol.event_ids import EventId
 from protocol.naming import resolve, same_name
 

@@ -6,7 +6,6 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from cli.errors import CliError
-from hvlab.gaps import Gap
 from lab.windows.rehearsal.acceptances import option_to_accept
 from lab.windows.rehearsal.advice import (
     ADVICE,
@@ -21,6 +20,7 @@ from lab.windows.rehearsal.results import Evidence, Results
 from lab.windows.rehearsal.run import Run, describe_place
 from lab.windows.rehearsal.subject import Subject, load_script
 from lab.windows.rehearsal.writes import Effect, has_effect, is_move
+from protocol.client.gaps import Gap
 
 SOURCE_CHARACTERS_MAX = 200
 CASES_NAMED_MAX = 4

@@ -5,8 +5,8 @@ import re
 from collections.abc import Sequence
 from pathlib import Path, PureWindowsPath
 
-from hvlab.calls import Call
 from lab.windows.rehearsal.snapshot import Item
+from protocol.client.calls import Call
 from protocol.io.export_folder import read_exported_name
 
 

@@ -2,8 +2,8 @@
 
 from collections.abc import Collection
 
-from hvlab.calls import READING_VERBS, Call
 from lab.windows.rehearsal.run import Place, Run, is_about
+from protocol.client.calls import READING_VERBS, Call
 from protocol.error_codes import ErrorCode
 
 UNBOUND = "unbound"

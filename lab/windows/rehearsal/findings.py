@@ -4,8 +4,8 @@ import enum
 from dataclasses import dataclass
 from pathlib import PurePath
 
-from hvlab.calls import Call
 from lab.windows.rehearsal.run import Place, describe_place
+from protocol.client.calls import Call
 
 
 class Code(enum.StrEnum):

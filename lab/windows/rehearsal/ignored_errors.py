@@ -3,10 +3,10 @@
 from collections.abc import Iterator
 from math import inf
 
-from hvlab.calls import Call
 from lab.windows.rehearsal.faults.case import Case
 from lab.windows.rehearsal.findings import IgnoredError
 from lab.windows.rehearsal.run import Place, Run
+from protocol.client.calls import Call
 from protocol.event_ids import EventId
 
 OUTCOMES = {

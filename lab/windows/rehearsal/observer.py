@@ -9,9 +9,6 @@ from typing import Any
 
 from cli.errors import RequestRefused
 from cli.paths import path
-from hvlab.calls import READING_VERBS, Call, merge_entries
-from hvlab.gaps import Gap
-from hvlab.io.journal import JournalReader
 from lab.deploy.cluster import Cluster
 from lab.faults.script_names import GENERATED, has_random_name
 from lab.process.home import LabRecord, locked, read_record
@@ -24,6 +21,9 @@ from lab.windows.rehearsal.snapshot import COLLECTIONS, Lists, Row, Snapshot, bu
 from lab.windows.rehearsal.stubs import Stub
 from protocol.api.nodes import Node
 from protocol.api.vms import Vm
+from protocol.client.calls import READING_VERBS, Call, merge_entries
+from protocol.client.gaps import Gap
+from protocol.client.io.journal import JournalReader
 
 POLL_INTERVAL_S = 0.15
 ABSENT = (404, 409)

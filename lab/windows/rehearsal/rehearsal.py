@@ -6,8 +6,6 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 
 from cli.errors import CliError, Inconclusive
-from hvlab.calls import Call
-from hvlab.gaps import Gap
 from lab.common.errors import LabError
 from lab.process.home import Home
 from lab.windows.rehearsal.diagnosis import Diagnosis, diagnose, diagnose_open_error
@@ -29,6 +27,8 @@ from lab.windows.rehearsal.run import Place, Run, describe_place
 from lab.windows.rehearsal.selection import Agenda, Selection
 from lab.windows.rehearsal.story import tell
 from lab.windows.rehearsal.trial import OutOfTime, Setup, run_trial
+from protocol.client.calls import Call
+from protocol.client.gaps import Gap
 from protocol.io.clock import WallClockWatch
 from protocol.units import plural
 

@@ -4,11 +4,11 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import PurePath
 
-from hvlab.calls import READING_VERBS, Call
-from hvlab.gaps import Gap
 from lab.windows.rehearsal.snapshot import Item, Row, Snapshot
 from lab.windows.rehearsal.stubs import Stub
 from lab.windows.rehearsal.writes import Effect, has_effect, is_move
+from protocol.client.calls import READING_VERBS, Call
+from protocol.client.gaps import Gap
 from protocol.event_ids import EventId
 from protocol.naming import same_name
 

@@ -13,7 +13,6 @@ from pathlib import Path
 
 from cli.pwsh.io.launch import prepare
 from cli.pwsh.io.shell import Request
-from hvlab.io.journal import JournalReader
 from lab.common.errors import LabError
 from lab.deploy.winrm import read_password
 from lab.process.home import WINRM_HOST, WINRM_USER, Home, LabRecord
@@ -22,6 +21,7 @@ from lab.process.spawn import kill
 from lab.windows.rehearsal.plays import LOG_NAME
 from lab.windows.rehearsal.subject import Subject
 from lab.winrm.inventory import Connection, build_inventory
+from protocol.client.io.journal import JournalReader
 
 OUTPUT_BYTES_MAX = 16 * 1024
 PIPE_BYTES = 64 * 1024

@@ -5,10 +5,10 @@ import math
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
-from hvlab.calls import Call
 from lab.windows.rehearsal.run import Run
 from lab.windows.rehearsal.snapshot import Row
 from lab.windows.rehearsal.writes import Effect, Write, writes_of
+from protocol.client.calls import Call
 from protocol.event_ids import EventId
 from protocol.naming import same_name
 

@@ -3,9 +3,9 @@
 import itertools
 from collections.abc import Iterator, Mapping
 
-from hvlab.calls import Call
 from lab.report.time_line import AMBER, BLUE, GREEN, GREY, RED, Bar, Lane
 from lab.windows.rehearsal.run import Run
+from protocol.client.calls import Call
 from protocol.event_ids import EventId
 
 MEMBERSHIP_EVENTS = (EventId.NODE_JOINED, EventId.NODE_REMOVED, EventId.NODE_LEFT)

@@ -6,7 +6,7 @@ import functools
 from dataclasses import dataclass
 from urllib.parse import unquote
 
-from hvlab.calls import Call
+from protocol.client.calls import Call
 
 
 class Effect(enum.Enum):

@@ -6,7 +6,7 @@ import sys
 import pytest
 
 from cli.errors import EXIT_NO_API, EXIT_USAGE
-from hvlab._packaging.paths import child_environment
+from protocol.io.packages import child_environment
 from tests.cli.fake_api import error
 from tests.cli.invocation import call
 

@@ -2,7 +2,7 @@
 
 import re
 
-from hvlab._packaging.paths import ROOT
+from protocol.io.packages import ROOT
 
 VARIABLE = re.compile(r"\bHVLAB_[A-Z0-9_]+")
 

@@ -1,4 +1,4 @@
-"""hvlab/io/command.py against stand-ins that follow or break the `hvlab batch` protocol."""
+"""protocol/client/io/batch.py against stand-ins that follow or break the `hvlab batch` protocol."""
 
 import json
 import sys
@@ -8,7 +8,7 @@ from contextlib import contextmanager
 import pytest
 
 from hvlab.errors import Failed, Inconclusive, LabError, Refused, Unreachable
-from hvlab.io.command import Command
+from protocol.client.io.batch import Command
 
 
 @contextmanager

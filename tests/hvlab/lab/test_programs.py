@@ -7,8 +7,8 @@ import pytest
 from coordinator.eventlog.entries import resource_failed
 from hvlab import Refused
 from hvlab.io.program_exec import exec_script
-from hvlab.io.program_files import pack_files
 from hvlab.lab._port_wait import find_exit
+from protocol.client.io.program_files import pack_files
 from protocol.event_ids import EventId
 from protocol.failure_causes import PROGRAM_EXITED
 from protocol.program_files import COMPRESSED_BYTES_MAX, CONTENT_BYTES_MAX

@@ -14,12 +14,12 @@ from agent.memory.io.compare_tracker import COMPARE
 from agent.memory.io.dirty_tracker import KERNEL
 from agent.vm.qemu.io.probe import TRACKER_VARIABLE
 from cli.errors import EXIT_OK
-from hvlab._packaging.paths import ACCELERATOR_VARIABLE
 from lab.faults import process_ops
 from lab.process.procfs import is_running
 from lab.verify.checker.finding import Verdict
 from lab.verify.checker.invariants import check_record
 from lab.verify.checker.record import read_record
+from protocol.io.packages import ACCELERATOR_VARIABLE
 from tests.live.cli import ROOT, Cli
 from tests.live.qemu_lab import (
     VM,

@@ -7,10 +7,10 @@ from typer.testing import CliRunner
 
 import hvlab
 from cli.app import SUBJECTS
-from hvlab._packaging.paths import ROOT
 from hvlab._version import VERSION as CLIENT_VERSION
 from lab.commands.program import program
 from lab.manual.command_reference import walk
+from protocol.io.packages import ROOT
 from protocol.vm_settings.table import GENERATED_SETTINGS
 
 

@@ -15,10 +15,10 @@ from cli.mistakes.calls import find_call, is_malformed, placeholders
 from cli.mistakes.corrections import corrections
 from cli.mistakes.doubts import doubts
 from cli.mistakes.help_words import respell_help
-from hvlab._packaging.paths import ROOT
 from lab.commands.program import program
 from lab.common.errors import LabError
 from lab.manual.command_reference import walk
+from protocol.io.packages import ROOT
 from tests.cli.fake_api import FakeApi, serving
 from tests.cli.invocation import call
 

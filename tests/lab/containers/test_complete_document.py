@@ -8,12 +8,12 @@ from ipaddress import IPv4Address, IPv4Network
 import pytest
 import yaml
 
-from hvlab._packaging.paths import ROOT
 from lab.common.errors import LabError
 from lab.containers.complete_file import complete_document, compose_text, supervised_commands
 from lab.containers.compose_file import IMAGE, document
 from lab.containers.guests import guest_networks
 from lab.topology.topology import Vm, builtin, builtin_names, load_topology, parse_topology
+from protocol.io.packages import ROOT
 from tests.support.container_images import save_image
 
 SHIPPED = load_topology(ROOT / "compose/topology.yaml")

@@ -6,13 +6,13 @@ import shutil
 import pytest
 import yaml
 
-from hvlab._packaging.paths import ROOT
 from lab.common.errors import LabError
 from lab.console_host.extensions import not_applied_banners
 from lab.containers.complete_file import compose_text
 from lab.containers.edited_topology import hold_back, store_in_image, topology_to_start
 from lab.deploy.applied import not_applied, replace_topology
 from lab.topology.topology import load_topology
+from protocol.io.packages import ROOT
 
 SLOWER = ("10.0.2.0/24, rate: 1Gbit/s", "10.0.2.0/24, rate: 100Mbit/s")
 

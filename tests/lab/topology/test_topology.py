@@ -4,7 +4,6 @@ from pathlib import Path
 import pytest
 from pydantic import ValidationError
 
-from hvlab._packaging.paths import ROOT
 from lab.common.errors import TopologyError
 from lab.topology.checks import check_machine
 from lab.topology.topology import (
@@ -17,6 +16,7 @@ from lab.topology.topology import (
     parse_topology,
     topology_schema,
 )
+from protocol.io.packages import ROOT
 from protocol.names import Timing, Workload
 
 WHOLE = """\

@@ -20,12 +20,12 @@ from coordinator.io.credentials import etcd_credentials
 from coordinator.store.io.etcd import EtcdStore
 from coordinator.store.io.etcd_gateway import AccessDenied, Credentials, Gateway, to_base64
 from hvlab import Lab
-from hvlab._packaging.paths import child_environment
 from hvlab.errors import Refused, Unreachable
 from hvlab.io.api import Api
 from lab.common.polling import until
 from lab.deploy import etcd
 from protocol.errors import StoreError
+from protocol.io.packages import child_environment
 from protocol.io.tls import client_context
 from tests.conftest import open_descriptors
 from tests.live.cli import Cli

@@ -16,7 +16,7 @@ import pytest
 
 from cli.pwsh.io.build import MODULES
 from cli.pwsh.io.cache import cache_folder
-from hvlab._packaging.paths import ROOT
+from protocol.io.packages import ROOT
 from protocol.naming import file_key
 from tests.live.winrm_clients import invoke, runspace_pool
 from tests.support import other_versions

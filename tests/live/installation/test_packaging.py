@@ -18,7 +18,7 @@ from pathlib import Path
 
 import pytest
 
-from hvlab._packaging.paths import PACKAGES, ROOT, package_files
+from protocol.io.packages import PACKAGES, ROOT, package_files
 from tests.support.environment import without_settings
 from tests.support.wheels import build, copy_source, run
 
@@ -324,7 +324,7 @@ def test_pytest_run_gets_a_lab_and_the_user_packages(clashing):
 HELPERS = """
 import sys
 from pathlib import Path
-from hvlab._packaging.paths import ROOT
+from protocol.io.packages import ROOT
 sys.path.insert(0, str(ROOT))
 from lab.bench.storage import initiators
 from lab.deploy.guard import guarded

@@ -18,7 +18,7 @@ import junitparser
 import pytest
 import yaml
 
-from hvlab._packaging.paths import ROOT
+from protocol.io.packages import ROOT
 from tests.support.doc_examples import fits, tolerant
 from tests.support.environment import without_settings
 from tests.support.needs import needs_program

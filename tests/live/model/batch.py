@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any, Self
 
 from cli.errors import EXIT_FAILED, EXIT_NO_API, EXIT_OK, EXIT_USAGE
-from hvlab._packaging.paths import child_environment
+from protocol.io.packages import child_environment
 from tests.support.environment import without_settings
 
 COMMAND_TIMEOUT_S = 200.0

@@ -10,7 +10,6 @@ from pathlib import Path
 
 import pytest
 
-from hvlab._packaging.paths import ROOT
 from lab.common.errors import LabError
 from lab.deploy.cluster import make_topology, running_cluster
 from lab.deploy.supervisor import kill_node, restart_node, stop_lab
@@ -28,6 +27,7 @@ from lab.process.namespaces import (
 )
 from lab.process.procfs import is_running
 from lab.process.spawn import kill, spawn
+from protocol.io.packages import ROOT
 from tests.live.wires import WIRES, made, needs_rights, wires
 
 pytestmark = [needs_rights, pytest.mark.slow]

@@ -13,10 +13,6 @@ import psutil
 import pytest
 
 from hvlab import Lab
-from hvlab._packaging.paths import FORK_SERVER_VARIABLE, child_environment
-from hvlab.io.command import BATCH
-from hvlab.io.fork_server import REQUEST_BYTES_MAX, UNKNOWN_EXIT_CODE, try_fork, use_fork_server
-from hvlab.io.processes import PipedChild, kill_group
 from lab.common.errors import LabError
 from lab.common.polling import until
 from lab.deploy.cluster import ANY_PORT, make_topology
@@ -24,6 +20,10 @@ from lab.deploy.supervisor import kill_node, restart_node, start_lab, stop_lab
 from lab.process.home import Home, read_record
 from lab.process.procfs import is_running, stat, with_variable
 from lab.process.spawn import kill
+from protocol.client.io.batch import BATCH
+from protocol.io.fork_server import REQUEST_BYTES_MAX, UNKNOWN_EXIT_CODE, try_fork, use_fork_server
+from protocol.io.packages import FORK_SERVER_VARIABLE, child_environment
+from protocol.io.processes import PipedChild, kill_group
 from tests.live.cli import ROOT
 from tests.live.cluster import live_cluster
 from tests.live.wires import needs_rights

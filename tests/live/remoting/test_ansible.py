@@ -12,9 +12,9 @@ import sys
 import pytest
 import yaml
 
-from hvlab._packaging.paths import ROOT
-from hvlab.io.journal import JournalReader
 from lab.process.home import Home
+from protocol.client.io.journal import JournalReader
+from protocol.io.packages import ROOT
 from tests.live.winrm_clients import POWER_COMMANDS, assert_shadowed, winrm_lab
 from tests.support.pwsh import needs_pwsh
 

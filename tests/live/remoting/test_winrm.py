@@ -16,12 +16,12 @@ from winrm.exceptions import InvalidCredentialsError
 from winrm.exceptions import WSManFaultError as WinrmFault
 
 from hvlab import Refused, ScriptFailed
-from hvlab.io.journal import JournalReader
 from lab.common.polling import until
 from lab.winrm import encryption
 from lab.winrm.faults import FaultKind
 from lab.winrm.io.service import SHELLS_MAX
 from lab.winrm.requests import ENVELOPE_BYTES_MAX, POWERSHELL_URI
+from protocol.client.io.journal import JournalReader
 from tests.lab.winrm.envelopes import create, envelope
 from tests.live.winrm_clients import (
     POWER_COMMANDS,

@@ -4,7 +4,7 @@ using System.Threading;
 
 namespace Hvlab;
 
-/// <summary>One entry of the call log, and the armed faults that fire at it. hvlab/calls.py reads the log.</summary>
+/// <summary>One entry of the call log, and the armed faults that fire at it. protocol/client/calls.py reads the log.</summary>
 /// <remarks>A call is logged when it begins and updated later, so that one that hangs or is killed shows too.</remarks>
 sealed class Call
 {

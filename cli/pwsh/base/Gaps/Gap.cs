@@ -3,7 +3,7 @@ namespace Hvlab;
 /// <summary>How hvlab and Windows differ. Only `hvlab shell --check` reports Unchecked.</summary>
 public enum GapKind { Missing, Ignored, Default, NotOnWindows, PowerShell7, Unchecked }
 
-/// <summary>One use of something in which hvlab and Windows differ. hvlab/gaps.py is its Python twin.</summary>
+/// <summary>One use of something in which hvlab and Windows differ. protocol/client/gaps.py is its Python twin.</summary>
 sealed record Gap(GapKind Kind, string Name, string Message, ScriptPlace Place = null, string Node = "")
 {
     static readonly string[] KindNames = ["missing", "ignored", "default", "not-on-windows", "powershell-7", "unchecked"];

@@ -6,7 +6,7 @@ using Microsoft.Win32.SafeHandles;
 namespace Hvlab;
 
 /// <summary>Files of JSON lines, one for each stream, in which all pwsh processes of a lab report what scripts did.</summary>
-/// <remarks>Unlike the API, files work without quorum and across a cut network. hvlab/io/journal.py reads them.</remarks>
+/// <remarks>Unlike the API, files work without quorum and across a cut network. protocol/client/io/journal.py reads them.</remarks>
 public static class Journal
 {
     const long RotateAtBytes = 16 << 20;

@@ -9,8 +9,6 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from cli.errors import EXIT_OK, CliError, Inconclusive, UsageError, error_json
-from hvlab._packaging.paths import child_environment
-from hvlab.io.command import BATCH, Command, in_thread
 from lab.common.polling import Poll
 from lab.faults.active import ActiveFaults
 from lab.faults.armed import FAULT_ERRORS, ArmedFault
@@ -35,7 +33,9 @@ from lab.verify.scenarios.live_commands import (
     RunCommands,
 )
 from lab.verify.scenarios.translation import command_for
+from protocol.client.io.batch import BATCH, Command, in_thread
 from protocol.error_codes import ErrorCode
+from protocol.io.packages import child_environment
 
 OUTPUT_CHARS_MAX = 500
 

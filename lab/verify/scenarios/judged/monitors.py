@@ -5,11 +5,11 @@ import contextlib
 
 from cli.errors import CliError
 from cli.io.client import Client
-from hvlab.io.leader import leads
 from lab.process.clock import steady_time
 from lab.verify.checker.causes import Interval
 from lab.verify.recording.load import INTERVAL_S, LATE_MAX_S, sample_load
 from lab.verify.scenarios.judged.verdicts import STAND_MAX_S
+from protocol.client.io.leader import leads
 
 LOOK_BACK_S = 5.0
 """A lease that ends under load has its effects a little later."""

@@ -7,13 +7,13 @@ from dataclasses import dataclass, replace
 from pathlib import PureWindowsPath
 from typing import ClassVar, Self
 
-from hvlab.calls import Call
 from lab.faults.triggers import Trigger
 from lab.topology.topology import Topology
 from lab.windows.rehearsal.faults.injector import Injector
 from lab.windows.rehearsal.findings import Cure
 from lab.windows.rehearsal.history import describe_history
 from lab.windows.rehearsal.run import Run
+from protocol.client.calls import Call
 from protocol.event_ids import EventId
 
 

@@ -4,13 +4,13 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import ClassVar, Self
 
-from hvlab.calls import Call
 from lab.faults.triggers import Trigger
 from lab.windows.rehearsal.faults.case import Case
 from lab.windows.rehearsal.faults.injector import Injector
 from lab.windows.rehearsal.labs import SLOW_IN_USE_BYTES
 from lab.windows.rehearsal.run import Run
 from lab.windows.rehearsal.snapshot import Row
+from protocol.client.calls import Call
 from protocol.event_ids import EventId
 from protocol.migration_options import RATE_BYTES_PER_S_MIN
 from protocol.names import Step

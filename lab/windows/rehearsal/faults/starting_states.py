@@ -5,7 +5,6 @@ from dataclasses import replace
 from typing import Self
 
 from cli.paths import path
-from hvlab.calls import Call
 from lab.common.polling import until
 from lab.faults.power import NodePower
 from lab.topology.san import witness_lun
@@ -19,6 +18,7 @@ from lab.windows.rehearsal.writes import has_effect, writes_of
 from protocol.api.groups import Group
 from protocol.api.nodes import Node
 from protocol.api.vms import Vm
+from protocol.client.calls import Call
 from protocol.event_ids import EventId
 from protocol.units import MIB
 

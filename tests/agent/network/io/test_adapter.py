@@ -19,11 +19,11 @@ import pytest
 from agent.guests.service import ConnectionPages, Service
 from agent.memory.io.guest_memory import VmMemory
 from agent.network.tcp_state import serialize_connections
-from hvlab._packaging.paths import ROOT
 from lab.net.fabric.layout import Layout
 from lab.process.home import Home
 from lab.process.namespaces import run_in_namespace
 from lab.topology.topology import parse_topology
+from protocol.io.packages import ROOT
 from protocol.names import VmName, Workload
 from tests.agent.network.io.service_host import MEMORY_BYTES
 from tests.live.wires import made, needs_rights

@@ -5,10 +5,10 @@ from pathlib import Path
 
 import pytest
 
-from hvlab._packaging.paths import child_environment
 from lab.commands.completion.resolver import Completions, complete, split
 from lab.commands.completion.shells import Shell, reply
 from lab.commands.program import program
+from protocol.io.packages import child_environment
 from tests.cli.fake_api import FakeApi, serving
 
 NAMES = {

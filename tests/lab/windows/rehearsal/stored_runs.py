@@ -12,10 +12,10 @@ from pathlib import Path
 import yaml
 from pydantic import TypeAdapter
 
-from hvlab._packaging.paths import ROOT
 from lab.windows.rehearsal.judge import judge
 from lab.windows.rehearsal.plan import plan_cases
 from lab.windows.rehearsal.run import Run
+from protocol.io.packages import ROOT
 
 FOLDER = Path(__file__).with_name("recorded")
 PAIRS = yaml.safe_load((FOLDER.parent / "live/pairs.yaml").read_text())

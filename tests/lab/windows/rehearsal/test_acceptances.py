@@ -5,12 +5,12 @@ import shlex
 import pytest
 
 from cli.errors import UsageError
-from hvlab.gaps import Gap
 from lab.windows.rehearsal.acceptances import Acceptances
 from lab.windows.rehearsal.encounters import Encounters
 from lab.windows.rehearsal.findings import Code
 from lab.windows.rehearsal.report import as_json
 from lab.windows.rehearsal.stubs import Stubs
+from protocol.client.gaps import Gap
 from tests.support.lab.rehearsal_report import OUTAGE, UNMET, results_of
 
 

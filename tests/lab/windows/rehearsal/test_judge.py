@@ -4,7 +4,6 @@ from dataclasses import replace
 
 import pytest
 
-from hvlab.gaps import Gap
 from lab.windows.rehearsal.faults.calls import CallFails, Interrupted, ReadFails, ReplyLost
 from lab.windows.rehearsal.faults.migrations import MigrationFails, TargetDies
 from lab.windows.rehearsal.faults.restarts import NoRejoin, StaysDown
@@ -13,6 +12,7 @@ from lab.windows.rehearsal.findings import Cure
 from lab.windows.rehearsal.judge import find_disturbance, find_unanswered_prompt, judge
 from lab.windows.rehearsal.run import Hang, Place
 from lab.windows.rehearsal.snapshot import Item, NodeState, VmState
+from protocol.client.gaps import Gap
 from protocol.event_ids import EventId
 from tests.lab.windows.rehearsal.runs import (
     DOWN,

@@ -5,7 +5,6 @@ from dataclasses import replace
 import junitparser
 import pytest
 
-from hvlab.gaps import Gap
 from lab.windows.rehearsal.acceptances import Acceptances
 from lab.windows.rehearsal.advice import advise
 from lab.windows.rehearsal.faults.calls import CallFails
@@ -19,6 +18,7 @@ from lab.windows.rehearsal.report import as_json, as_junit, as_text
 from lab.windows.rehearsal.results import CaseResult
 from lab.windows.rehearsal.run import Place
 from lab.windows.rehearsal.story import tell
+from protocol.client.gaps import Gap
 from tests.lab.windows.rehearsal.runs import (
     DRAIN,
     DRAINED,

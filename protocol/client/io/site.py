@@ -8,9 +8,9 @@ from dataclasses import dataclass
 from typing import Any
 from urllib.parse import urlsplit
 
-from hvlab._packaging.paths import child_environment
 from hvlab.errors import Refused
-from hvlab.io.command import Command
+from protocol.client.io.batch import Command
+from protocol.io.packages import child_environment
 
 DOCKER_TIMEOUT_S = 60.0
 LABEL = "com.docker.compose"

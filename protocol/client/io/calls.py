@@ -2,8 +2,8 @@
 
 from pathlib import Path
 
-from hvlab.calls import Call, merge_entries
-from hvlab.io.journal import JournalReader
+from protocol.client.calls import Call, merge_entries
+from protocol.client.io.journal import JournalReader
 
 
 def read_calls(lab_folder: Path) -> list[Call]:

@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Protocol
 
-from hvlab.io.fork_server import try_fork
+from protocol.io.fork_server import try_fork
 
 
 class Child(Protocol):

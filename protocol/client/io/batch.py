@@ -12,12 +12,12 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any, TypeVar
 
-from hvlab._packaging.paths import child_environment
 from hvlab._plugin.names import WARNING
 from hvlab._plugin.notes import warn
 from hvlab.errors import Failed, Inconclusive, LabError, Refused, Unreachable, is_expected
-from hvlab.io.fork_server import hold_fork_server
-from hvlab.io.processes import PipedChild, kill_group
+from protocol.io.fork_server import hold_fork_server
+from protocol.io.packages import child_environment
+from protocol.io.processes import PipedChild, kill_group
 
 __tracebackhide__ = is_expected
 

@@ -9,9 +9,9 @@ import math
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any, TypeVar
 
-from hvlab._client_errors import CliError, NoApi
 from hvlab.io import timeouts
-from hvlab.io.http import redact
+from protocol.client.errors import CliError, NoApi
+from protocol.client.io.http import redact
 
 Result = TypeVar("Result")
 Status = Mapping[str, Any]

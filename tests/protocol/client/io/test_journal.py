@@ -1,6 +1,6 @@
 """The journal's reader gives each complete entry once."""
 
-from hvlab.io.journal import JournalReader
+from protocol.client.io.journal import JournalReader
 
 
 def test_entries_are_read_once_across_unfinished_lines_and_rotation(tmp_path):

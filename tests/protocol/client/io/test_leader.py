@@ -5,8 +5,8 @@ import asyncio
 import pytest
 
 from cli.io.client import Client
-from hvlab._client_errors import Inconclusive, NoApi, RequestRefused
-from hvlab.io.client import ApiClient
+from protocol.client.errors import Inconclusive, NoApi, RequestRefused
+from protocol.client.io.api_client import ApiClient
 from tests.support.virtual_time import advance
 
 TAKEOVER_S = 5.0

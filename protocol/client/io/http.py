@@ -14,9 +14,9 @@ from urllib.parse import SplitResult, unquote, urlencode, urlsplit
 
 import h11
 
-from hvlab._client_errors import CliError, Inconclusive, NoApi, RequestRefused, TlsFailed
 from hvlab._version import VERSION
 from hvlab.io import timeouts
+from protocol.client.errors import CliError, Inconclusive, NoApi, RequestRefused, TlsFailed
 
 CONNECT_TIMEOUT_S, CLOSE_TIMEOUT_S = 15.0, 1.0
 
@@ -61,7 +61,7 @@ class Transport(abc.ABC):
         """
         if error.code not in TOKEN_REFUSALS:
             return False
-        from hvlab.io.site import compose_token  # deferred: most commands do without it
+        from protocol.client.io.site import compose_token  # deferred: most commands do without it
 
         token = await asyncio.to_thread(compose_token, base)
         self.found_token = token or self.found_token

@@ -5,9 +5,9 @@ import json
 import subprocess
 from pathlib import Path
 
-from hvlab._packaging.paths import child_environment
 from hvlab.errors import Refused, is_expected
-from hvlab.io.site import Site
+from protocol.client.io.site import Site
+from protocol.io.packages import child_environment
 
 __tracebackhide__ = is_expected
 

@@ -35,7 +35,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, TypedDict
 
-from hvlab._packaging.paths import FORK_SERVER_NAME, FORK_SERVER_VARIABLE, ROOT, child_environment
+from protocol.io.packages import FORK_SERVER_NAME, FORK_SERVER_VARIABLE, ROOT, child_environment
 
 PROGRAM_GROUPS = (
     ("coordinator", "lab.net.relay.io.command"),

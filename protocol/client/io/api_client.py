@@ -3,9 +3,9 @@
 import asyncio
 from typing import Any
 
-from hvlab._client_errors import CliError, LeaderWithoutTls, NoApi, TlsFailed
-from hvlab.io.http import Transport, lost_response, redact
-from hvlab.io.leader import LeaderLocator, Replaced
+from protocol.client.errors import CliError, LeaderWithoutTls, NoApi, TlsFailed
+from protocol.client.io.http import Transport, lost_response, redact
+from protocol.client.io.leader import LeaderLocator, Replaced
 
 PREFIX = "/api/v1"
 STATUS = f"{PREFIX}/status"

@@ -1,6 +1,6 @@
 """The call log's entries become calls."""
 
-from hvlab.calls import Call, merge_entries
+from protocol.client.calls import Call, merge_entries
 
 
 def test_interleaved_entries_update_their_own_call_and_keep_its_start():
