@@ -1,8 +1,7 @@
 """`python -m cli`: the commands that need only a cluster's API, local or remote."""
 
 from cli.app import build
-from cli.errors import CliError
 from cli.io.runner import LiveRunner, main
 
 if __name__ == "__main__":
-    main(build, LiveRunner(), (CliError,))
+    main(build, LiveRunner())

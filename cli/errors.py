@@ -10,7 +10,6 @@
 """
 
 import re
-from collections.abc import Mapping
 from typing import Any
 
 from protocol.client.errors import (
@@ -19,11 +18,14 @@ from protocol.client.errors import (
     EXIT_NO_API,
     EXIT_OK,
     EXIT_USAGE,
+    BadRequest,
     CliError,
     Inconclusive,
-    NoApi,
     RequestRefused,
     TlsFailed,
+    Unreachable,
+    UsageError,
+    error_for_response,
 )
 
 __all__ = [
@@ -39,21 +41,14 @@ __all__ = [
     "Inconclusive",
     "InternalError",
     "Interrupted",
-    "NoApi",
     "NoLinuxImage",
     "RequestRefused",
     "TlsFailed",
+    "Unreachable",
     "UsageError",
     "error_for_response",
     "error_json",
 ]
-
-
-class UsageError(CliError):
-    """Invalid arguments. The message names the argument and what was expected."""
-
-    exit_code = EXIT_USAGE
-    code = "bad-words"
 
 
 class DeletionNotConfirmed(UsageError):
@@ -97,32 +92,9 @@ class InternalError(CliError):
     is_internal = True
 
 
-class InternalServerError(Inconclusive):
-    """The coordinator's handler of the request has crashed (HTTP 500)."""
-
-    is_internal = True
-
-
-class BadRequest(RequestRefused):
-    """The cluster rejected an argument as invalid (HTTP 422)."""
-
-    exit_code = EXIT_USAGE
-
-
-def error_for_response(status: int, code: str, message: str, body: Mapping[str, Any]) -> CliError:
-    """Return the error for an unsuccessful API response."""
-    if status == 422:
-        return BadRequest(status, code, message, body)
-    if status == 500:
-        return InternalServerError(message)
-    if status >= 500 and status != 503:
-        return Inconclusive(message)
-    return RequestRefused(status, code, message, body)
-
-
 def error_json(error: Exception) -> dict[str, Any]:
     """Return the error as `--json` prints it. Without a `code`, its class name supplies one."""
     words = re.findall("[A-Z][a-z]*", type(error).__name__)
-    code = getattr(error, "code", "-".join(words).lower())
+    code = getattr(error, "code", "") or "-".join(words).lower()
     internal = {"internal": True} if getattr(error, "is_internal", False) else {}
     return {"error": {"code": code, "message": str(error), **internal}}

@@ -14,7 +14,7 @@ from http import HTTPStatus
 from typing import TYPE_CHECKING, Protocol
 
 from cli.cluster_status import get_summary
-from cli.errors import Inconclusive, NoApi, RequestRefused
+from cli.errors import Inconclusive, RequestRefused, Unreachable
 from cli.paths import path
 from cli.session import Api, Data, Session
 from cli.waiting import WAIT_TIMEOUT_S, reason_suffix
@@ -212,12 +212,12 @@ async def read_missing(
             volumes=await _wanted_volumes(api) if status.get("volumes") else [],
             vms=await api.vms(),
         )
-    except (NoApi, RequestRefused) as error:
+    except (Unreachable, RequestRefused) as error:
         return [unanswered(error)]
     return find_missing(seen, started, storage_may_fail=storage_may_fail)
 
 
-def unanswered(error: NoApi | RequestRefused) -> Missing:
+def unanswered(error: Unreachable | RequestRefused) -> Missing:
     """Return what a failed read shows to be missing. Raises the error if waiting cannot help."""
     if isinstance(error, RequestRefused) and error.status not in NO_LEADER_STATUSES:
         raise error

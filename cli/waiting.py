@@ -4,7 +4,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from http import HTTPStatus
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from cli.errors import CliError, Inconclusive, Interrupted, NoApi, RequestRefused
+from cli.errors import CliError, Inconclusive, Interrupted, RequestRefused, Unreachable
 from cli.paths import path
 from cli.session import Data, Session
 from protocol.naming import same_name
@@ -303,7 +303,7 @@ async def get_during_outage(session: Session, url_path: str, since: float, **que
     """
     try:
         return await session.api.get(url_path, **query)
-    except (NoApi, RequestRefused) as exc:
+    except (Unreachable, RequestRefused) as exc:
         if isinstance(exc, RequestRefused) and exc.status != HTTPStatus.SERVICE_UNAVAILABLE:
             raise
         if session.now() >= since + OUTAGE_TIMEOUT_S:

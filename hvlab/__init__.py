@@ -15,16 +15,16 @@ docs/how-to/testing-your-cluster.md.
 import importlib
 from typing import TYPE_CHECKING
 
-__version__ = "0.10.0"
-
 if TYPE_CHECKING:
     from hvlab._public import *  # noqa: F403
+    from hvlab._public import __version__ as __version__
 else:
     # Every pytest run and every command imports this package, and most of them need none of it.
     def __getattr__(name: str) -> object:
-        if name == "__all__" or not name.startswith("_"):
+        if name in ("__all__", "__version__") or not name.startswith("_"):
             public = importlib.import_module("hvlab._public")
-            globals().update({each: getattr(public, each) for each in ("__all__", *public.__all__)})
+            names = ("__all__", "__version__", *public.__all__)
+            globals().update({each: getattr(public, each) for each in names})
         if name not in globals():
             raise AttributeError(f"module 'hvlab' has no attribute {name!r}")
         return globals()[name]

@@ -1,5 +1,6 @@
 """The names of the `hvlab` package, which imports this when one of them is first used."""
 
+from hvlab._shared import VERSION, Call, Gap
 from hvlab.clients import Clients
 from hvlab.errors import Failed, Inconclusive, LabError, NotSeen, Refused, Unreachable, Violated
 from hvlab.faults import ArmedFault, Fault, FaultName
@@ -28,8 +29,8 @@ from hvlab.state import (
     Votes,
     Witness,
 )
-from protocol.client.calls import Call
-from protocol.client.gaps import Gap
+
+__version__ = VERSION
 
 __all__ = [
     "ArmedFault",

@@ -1,48 +1,25 @@
 """The errors that a `Lab` raises. Each says whether the operation may still have happened."""
 
 import re
-from typing import Any, ClassVar
+from typing import Any
 
+from hvlab._shared import Failed, Inconclusive, LabError, Refused, Unreachable
 
-class LabError(Exception):
-    """An operation on a lab failed. The message is one sentence that the user can act on."""
+__all__ = [
+    "Failed",
+    "Inconclusive",
+    "LabError",
+    "NotSeen",
+    "Refused",
+    "Unreachable",
+    "Violated",
+    "in_python_terms",
+    "is_expected",
+]
 
-    definite: ClassVar[bool] = True
-    """True if the operation had no effect and never will, so a retry is safe.
-
-    If False, check first.
-    """
-
-    def __init__(self, sentence: str, code: str = "") -> None:
-        super().__init__(sentence)
-        self.code = code
-        """A stable error code, such as `node-busy`. docs/reference/api.md lists the cluster's
-        codes.
-        """
-
-
-class Refused(LabError):
-    """The cluster or the command refused the operation. The message says why."""
-
-
-class Failed(Refused):
-    """The operation was accepted, and ended without the requested state or with lost memory."""
-
-    definite = False
-
-
-class Unreachable(LabError):
-    """The lab or its API could not be reached."""
-
-
-class Inconclusive(LabError):
-    """The response was lost or timed out, so the operation may have happened.
-
-    Also raised for an armed fault that never fired or a call that was never awaited, because the
-    test then proves nothing.
-    """
-
-    definite = False
+# Tracebacks and pickles name a class by its module, which must be one that users can import.
+for _kind in (Failed, Inconclusive, LabError, Refused, Unreachable):
+    _kind.__module__ = __name__
 
 
 class NotSeen(AssertionError):

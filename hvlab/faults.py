@@ -9,10 +9,8 @@ import threading
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from typing import Any, Literal, Self, TypedDict
 
+from hvlab._shared import ERRORS, HVLAB, PipedChild, child_environment, in_thread, kill_group
 from hvlab.errors import Inconclusive, LabError, Refused, Unreachable, is_expected
-from protocol.client.io.batch import ERRORS, HVLAB, in_thread
-from protocol.io.packages import child_environment
-from protocol.io.processes import PipedChild, kill_group
 
 __tracebackhide__ = is_expected
 

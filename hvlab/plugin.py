@@ -15,14 +15,17 @@ import pytest
 from hvlab._plugin.hook_wrapper import hook_wrapper
 from hvlab._plugin.names import GAP, MARKER, OVERDUE, REFUSED, SLOW, UNCHECKED, WARNING
 from hvlab._plugin.progress import printers
-from hvlab.errors import is_expected
 
 if TYPE_CHECKING:
     from hvlab._plugin.fixtures import Shared
+    from hvlab._shared import Command
     from hvlab.lab import Lab
-    from protocol.client.io.batch import Command
 
-__tracebackhide__ = is_expected
+
+def __tracebackhide__(failure: object) -> bool:
+    errors = sys.modules.get("hvlab.errors")  # without it, the failure cannot be one of a lab
+    return errors is not None and errors.is_expected(failure)
+
 
 IS_RUNNING = pytest.StashKey[bool]()
 
@@ -43,7 +46,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", MARKER)
     if accelerator := config.getoption("hvlab_accelerator", None):
-        from protocol.io.packages import ACCELERATOR_VARIABLE
+        from hvlab._shared import ACCELERATOR_VARIABLE
 
         # Through the environment it also reaches the labs of the user's own fixtures.
         patch = pytest.MonkeyPatch()
@@ -176,7 +179,7 @@ def cluster(request: pytest.FixtureRequest, _shared: "Shared") -> Iterator["Lab"
 @pytest.fixture(scope="session")
 def _command() -> Iterator["Command"]:
     """The process that owns all labs of this session. Only the first lab waits for imports."""
-    from protocol.client.io.batch import Command
+    from hvlab._shared import Command
 
     command = Command(holds_fork_server=True)
     yield command

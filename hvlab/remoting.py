@@ -4,8 +4,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from hvlab._shared import Gap
 from hvlab.errors import LabError
-from protocol.client.gaps import Gap
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

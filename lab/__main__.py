@@ -3,7 +3,6 @@
 import os
 import sys
 
-from cli.errors import CliError
 from cli.io import runner
 from lab.commands.forwarding import (
     console_at,
@@ -15,7 +14,6 @@ from lab.commands.forwarding import (
 from lab.commands.labs import find_api, find_folder, find_traffic, lab_names
 from lab.commands.program import program as program
 from lab.commands.program import program_to_run
-from lab.common.errors import LabError
 
 
 def main() -> None:
@@ -30,7 +28,7 @@ def main() -> None:
         find_not_applied=not_applied_at,
         no_api_remedy=no_api_remedy,
     )
-    runner.main(program_to_run, live, (CliError, LabError))
+    runner.main(program_to_run, live)
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""The release of hvlab. A test keeps it equal to pyproject.toml and `hvlab.__version__`."""
+"""The release of hvlab. A test keeps it equal to pyproject.toml."""
 
 VERSION = "0.10.0"
 

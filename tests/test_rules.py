@@ -23,10 +23,10 @@ MAY_IMPORT = {
     "agent": {"protocol", "linux_image"},
     "coordinator": {"protocol"},
     "san": {"protocol"},
-    "cli": {"protocol", "linux_image", "hvlab"},
-    "console": {"protocol", "cli", "hvlab"},
+    "cli": {"protocol", "linux_image"},
+    "console": {"protocol", "cli"},
     "hvlab": set[str](),
-    "lab": {"protocol", "linux_image", "agent", "coordinator", "san", "cli", "console", "hvlab"},
+    "lab": {"protocol", "linux_image", "agent", "coordinator", "san", "cli", "console"},
 }
 WINDOWS_SIDE = ("cli/pwsh", "lab/winrm", "lab/windows")
 MAY_IMPORT_WINDOWS_SIDE = (
@@ -54,7 +54,9 @@ IO_MODULES = {
 }
 # With these an agent would start in 210 ms instead of 60 and use megabytes more memory.
 TOO_HEAVY_FOR_AGENT = {"aiohttp", "pydantic", "rich", "structlog"}
-# The `hvlab` command starts here. It is the only import that the public package may make.
+# The public package imports `protocol` only here, because a user may have a package of that name.
+SHARED_NAMES = Path("hvlab/_shared/names.py")
+# The `hvlab` command starts here. It is the only other import that the public package may make.
 ENTRY_POINT = (Path("hvlab/_root.py"), "lab.start.main")
 # Tests of the virtual clock must sleep. All other tests wait for an event, or poll for a condition.
 MAY_SLEEP = {"tests/support/test_virtual_time.py", "tests/support/polling.py"}
@@ -147,6 +149,8 @@ def forbidden_imports(module: Module) -> Iterator[str]:
     if package not in MAY_IMPORT:
         return
     forbidden = MAY_IMPORT.keys() - MAY_IMPORT[package] - {package}
+    if path == SHARED_NAMES:
+        forbidden -= {"protocol"}
     pure = package in PURE and "io" not in path.parts and path.name != "__main__.py"
     if any(path.is_relative_to(folder) for folder in PURE_IN_CONSOLE):
         pure = True

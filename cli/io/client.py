@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator
 from typing import Any, Self
 
 from cli.docker_commands import ComposeAddresses
-from cli.errors import CliError, NoApi, TlsFailed
+from cli.errors import CliError, TlsFailed, Unreachable
 from cli.io.http import Http
 from cli.paths import path as path_of
 from cli.session import Reads
@@ -96,14 +96,14 @@ class Client(ApiClient, Reads):
                     if event.event == "event" and event.id.isdecimal():
                         last = int(event.id)
                     yield event
-            except NoApi:
+            except Unreachable:
                 # A stream can be quiet for long, so the retries begin when it breaks.
                 if failing_since is None or loop.time() > opened_at + self.timeout_s:
                     failing_since = loop.time()
                 if loop.time() >= failing_since + self.timeout_s:
                     raise
                 self.locator.on_failure(url)
-                await self.get("/log", limit=1)  # raises NoApi if no coordinator returns
+                await self.get("/log", limit=1)  # raises Unreachable if no coordinator returns
             finally:
                 await stream.aclose()
             await asyncio.sleep(RETRY_INTERVAL_S)

@@ -26,7 +26,7 @@ from cli.errors import (
     DiskFull,
     InternalError,
     Interrupted,
-    NoApi,
+    Unreachable,
     error_json,
 )
 from cli.io.client import Client
@@ -39,6 +39,7 @@ from cli.mistakes.doubts import doubts
 from cli.mistakes.help_words import move_leading_help, respell_help
 from cli.pwsh.options import ShellOptions
 from cli.session import Command, CommonOptions
+from protocol.client.errors import LabError
 from protocol.client.io.api_client import RETRY_TIMEOUT_S
 from protocol.client.io.http import ACCEPTS_ANY_RELEASE
 from protocol.naming import escape_controls
@@ -64,9 +65,9 @@ Program = Callable[[str], typer.Typer]
 
 
 def no_labs(name: str | None) -> str:
-    """Raise NoApi. This is the `FindApi` of a CLI that has no access to local labs."""
+    """Raise Unreachable. This is the `FindApi` of a CLI that has no access to local labs."""
     problem = "no API given" if name is None else f"cannot look up lab {name!r} from here"
-    raise NoApi(f"{problem}: pass --api URL or set HVLAB_API")
+    raise Unreachable(f"{problem}: pass --api URL or set HVLAB_API")
 
 
 def prompt_terminal(question: str) -> str | None:
@@ -148,9 +149,9 @@ class LiveRunner:
 
         try:
             code = run(live())
-        except NoApi as error:
-            if type(error) is NoApi and (remedy := self._no_api_remedy(url)):
-                raise NoApi(f"{error}: {remedy}") from error
+        except Unreachable as error:
+            if type(error) is Unreachable and (remedy := self._no_api_remedy(url)):
+                raise Unreachable(f"{error}: {remedy}") from error
             raise
         raise typer.Exit(code)
 
@@ -186,16 +187,8 @@ def _command_group(app: typer.Typer, _thread: int) -> typer.core.TyperGroup:
     return typer.main.get_group(app)
 
 
-def invoke(
-    program: Program,
-    args: Sequence[str],
-    runner: LiveRunner,
-    known: tuple[type[Exception], ...] = (CliError,),
-) -> int:
-    """Run one command line and return its exit code. Errors are printed without a traceback.
-
-    Errors of the `known` types supply their own message and `exit_code`.
-    """
+def invoke(program: Program, args: Sequence[str], runner: LiveRunner) -> int:
+    """Run one command line and return its exit code. Errors are printed without a traceback."""
     runner.select_cluster("")  # a batch reuses the runner, and --cluster applies to one line
     warnings: list[str] = []
     accepting = ACCEPTS_ANY_RELEASE.set(_is_for_upgrade(args))
@@ -217,8 +210,8 @@ def invoke(
         return int(code or 0)
     except KeyboardInterrupt:  # while the command's modules were imported
         return _report_error(runner, args, Interrupted(STOPPED), EXIT_FAILED)
-    except known as exc:
-        return _report_error(runner, args, exc, getattr(exc, "exit_code", EXIT_FAILED), warnings)
+    except LabError as exc:
+        return _report_error(runner, args, exc, exc.exit_code, warnings)
     except Exception as exc:
         if os.environ.get("HVLAB_DEBUG"):
             traceback.print_exc()
@@ -283,11 +276,11 @@ def _report_error(
     return code
 
 
-def main(program: Program, desk: LiveRunner, known: tuple[type[Exception], ...]) -> None:
+def main(program: Program, runner: LiveRunner) -> None:
     """Run the program on `sys.argv` and exit with its code."""
     sys.stdout = _buffered(sys.stdout)
     sys.stderr = _buffered(sys.stderr)
-    sys.exit(invoke(program, sys.argv[1:], desk, known))
+    sys.exit(invoke(program, sys.argv[1:], runner))
 
 
 def _buffered(stream: TextIO) -> TextIO:

@@ -150,7 +150,7 @@ class LiveSession:
                 raise NoLinuxImage(error.message) from None
 
     def pack_files(self, files: dict[str, str]) -> dict[str, Any]:
-        from hvlab.errors import Refused  # deferred: rarely needed
+        from protocol.client.errors import Refused  # deferred: rarely needed
         from protocol.client.io.program_files import pack_files
 
         try:
@@ -159,7 +159,7 @@ class LiveSession:
             raise UsageError(str(error)) from None
 
     def convert_container_image(self, path: Path) -> str:
-        from hvlab.errors import Refused  # deferred: rarely needed
+        from protocol.client.errors import Refused  # deferred: rarely needed
         from protocol.client.io.container_images import convert_image
         from protocol.client.io.site import Site, find_console
 

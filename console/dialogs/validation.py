@@ -6,7 +6,7 @@ from urllib.parse import urlencode
 
 from nicegui import background_tasks, ui
 
-from cli.errors import CliError, NoApi
+from cli.errors import CliError, Unreachable
 from cli.paths import path
 from console.dialogs.general import show_facts
 from console.dialogs.servers import ServerList
@@ -72,7 +72,7 @@ class ValidationRun:
             except CliError as exc:
                 if self._dialog.is_open:
                     self._progress.show(error_note(exc))
-                if not isinstance(exc, NoApi):
+                if not isinstance(exc, Unreachable):
                     return
             else:
                 if not self._dialog.is_open:

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import Any, Protocol
 from urllib.parse import parse_qsl
 
-from cli.errors import CliError, NoApi, RequestRefused
+from cli.errors import CliError, RequestRefused, Unreachable
 from cli.io.client import Client
 from cli.io.http import Http
 from cli.paths import path as path_of
@@ -79,7 +79,7 @@ class Feed:
         """Return a client for commands, which tries the connected coordinator first."""
         urls = [url for url in (*self._find_apis(), self._leader_url) if url]
         if not urls:
-            raise NoApi(NO_COORDINATOR)
+            raise Unreachable(NO_COORDINATOR)
         urls.sort(key=lambda url: url != self._url)
         return Client(",".join(urls), http=self._http).for_cluster(self.cluster)
 
@@ -168,7 +168,9 @@ class Feed:
             async with timeouts.timeout(ANSWER_TIMEOUT_S):
                 return await self._http.request(url, "GET", path, dict(parse_qsl(query)), None)
         except TimeoutError:
-            raise NoApi(f"the coordinator did not answer within {ANSWER_TIMEOUT_S:g} s") from None
+            raise Unreachable(
+                f"the coordinator did not answer within {ANSWER_TIMEOUT_S:g} s"
+            ) from None
 
     async def _connect(self) -> None:
         """Choose the leader, or else any coordinator that answers, and take its status."""
@@ -214,7 +216,7 @@ class Feed:
                         state.forget_history()
                         raise _Reconnect
                 self._publish()
-        raise NoApi("the coordinator closed the event stream")
+        raise Unreachable("the coordinator closed the event stream")
 
     async def _follow_leader(self) -> None:
         locator = self.client().locator
@@ -264,7 +266,7 @@ class Feed:
         requests = (self._get(self._url, self._prefix + path) for path in paths)
         answers = await asyncio.gather(*requests, return_exceptions=True)
         for answer in answers:
-            if isinstance(answer, NoApi):
+            if isinstance(answer, Unreachable):
                 raise answer
         pairs = zip(paths, answers, strict=True)
         return {path: body for path, body in pairs if not isinstance(body, BaseException)}

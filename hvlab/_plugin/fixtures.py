@@ -8,9 +8,9 @@ import pytest
 
 from hvlab._plugin.names import MARKER
 from hvlab._plugin.verdicts import FAILED
+from hvlab._shared import Command
 from hvlab.errors import is_expected
 from hvlab.lab import Lab, lifetime_of
-from protocol.client.io.batch import Command
 
 __tracebackhide__ = is_expected
 

@@ -1,8 +1,12 @@
 """What a lab has to tell its user without raising an error."""
 
+import functools
 import logging
 from collections import deque
 from collections.abc import Iterator
+
+from hvlab._plugin.names import WARNING
+from hvlab._shared import warning_handlers
 
 _pending: deque[tuple[str, str]] = deque(maxlen=1000)
 
@@ -22,3 +26,6 @@ def take_notes() -> Iterator[tuple[str, str]]:
     """Yield the kind and the text of each note since the last call."""
     while _pending:
         yield _pending.popleft()
+
+
+warning_handlers.append(functools.partial(warn, WARNING))

@@ -13,11 +13,10 @@ from hvlab._plugin.kvm_hint import HINT, would_gain_from_kvm
 from hvlab._plugin.lab_uses import fixture_values, labs_of, missed_resets, new_folder
 from hvlab._plugin.names import GAP, IGNORED, SLOW
 from hvlab._plugin.notes import take_notes
+from hvlab._shared import Gap, JournalReader
 from hvlab.errors import Inconclusive, Violated, is_expected
 from hvlab.lab._failure_report import sections, whole_consoles
 from hvlab.lab._lifetime import Lifetime
-from protocol.client.gaps import Gap
-from protocol.client.io.journal import JournalReader
 
 __tracebackhide__ = is_expected
 

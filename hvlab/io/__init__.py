@@ -1,3 +1,1 @@
-"""The I/O behind `Lab`: `api.py` calls the HTTP API, and `command.py` drives an `hvlab batch`
-process.
-"""
+"""The I/O behind `Lab`. The API client and the processes of commands are in `protocol.client`."""

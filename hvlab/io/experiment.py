@@ -6,8 +6,8 @@ import subprocess
 import sys
 from typing import Any
 
+from hvlab._shared import child_environment
 from hvlab.errors import Inconclusive, Refused
-from protocol.io.packages import child_environment
 
 _MAIN = "import sys; from hvlab._root import main; sys.exit(main())"
 

@@ -5,16 +5,14 @@ import threading
 from collections.abc import Callable
 from ipaddress import ip_address
 
+from hvlab._shared import SERVICES, Command, Site, child_environment, in_thread
 from hvlab.errors import Refused, is_expected
 from hvlab.state import Vm
-from protocol.client.io.batch import Command, in_thread
-from protocol.client.io.site import Site
-from protocol.io.packages import child_environment
 
 __tracebackhide__ = is_expected
 
 FORWARDER = (sys.executable, "-m", "lab.commands.port_forward")
-SERVICE_NAMES = {"22": "ssh", "80": "http", "6379": "redis"}
+SERVICE_NAMES = {str(port): name for name, port in SERVICES.items()}
 
 
 def find_port(vm: Vm, port: int | str) -> str:

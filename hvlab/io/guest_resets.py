@@ -5,9 +5,8 @@ import json
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
+from hvlab._shared import Command, Site, in_thread
 from hvlab.errors import is_expected
-from protocol.client.io.batch import Command, in_thread
-from protocol.client.io.site import Site
 
 __tracebackhide__ = is_expected
 

@@ -3,8 +3,8 @@
 from collections.abc import Mapping
 from typing import Any
 
+from hvlab._shared import Site
 from hvlab.errors import Refused, is_expected
-from protocol.client.io.site import Site
 
 __tracebackhide__ = is_expected
 

@@ -7,14 +7,14 @@ import errno
 import socket
 import threading
 from collections.abc import Callable, Mapping, Sequence
-from ipaddress import IPv4Address, IPv4Network
+from ipaddress import IPv4Address
 from typing import Any, NoReturn
 
 from hvlab._plugin.names import REFUSED
 from hvlab._plugin.notes import warn
+from hvlab._shared import guest_address
 from hvlab.io.guest_ports import SERVICE_NAMES
 
-GUEST_SUBNET = IPv4Network("10.127.0.0/16")
 """Where a VM has the address 127.A.B.C, its guest has 10.127.B.C."""
 
 Row = Mapping[str, Any]
@@ -88,7 +88,7 @@ def end(redirects: Redirects) -> None:
 def _hosts(vm: Row) -> list[str]:
     label = "".join(c if c.isascii() and c.isalnum() else "-" for c in vm["name"])
     address = IPv4Address(vm["address"])
-    own = GUEST_SUBNET[int(address) & 0xFFFF] if address.is_loopback else address
+    own = guest_address(vm["address"])
     return [vm["name"].lower(), label[:63].strip("-").lower(), str(address), str(own)]
 
 

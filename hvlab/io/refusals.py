@@ -4,8 +4,7 @@ import contextlib
 from collections.abc import Iterator
 from pathlib import Path
 
-TAG = " [connection-refused]"
-"""As in `protocol/io/owner_gate.py`."""
+from hvlab._shared import REFUSAL_TAG
 
 
 class RefusalReader:
@@ -21,7 +20,7 @@ class RefusalReader:
                 file.seek(start)
                 lines, newline, _ = file.read().rpartition(b"\n")
                 self._read_bytes[path] = start + len(lines) + len(newline)
-                if TAG.encode() in lines:
+                if REFUSAL_TAG.encode() in lines:
                     for line in lines.decode(errors="replace").splitlines():
-                        if TAG in line:
-                            yield f"{path.stem}: {line.replace(TAG, '')}"
+                        if REFUSAL_TAG in line:
+                            yield f"{path.stem}: {line.replace(REFUSAL_TAG, '').rstrip()}"

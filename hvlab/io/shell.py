@@ -8,12 +8,9 @@ import signal
 from collections.abc import Sequence
 from io import FileIO
 
+from hvlab._shared import ERRORS, HVLAB, child_environment, in_thread, start_child, timeouts
 from hvlab.errors import Inconclusive, Refused, is_expected
-from hvlab.io import timeouts
 from hvlab.remoting import ScriptResult, script_result
-from protocol.client.io.batch import ERRORS, HVLAB, in_thread
-from protocol.io.packages import child_environment
-from protocol.io.processes import start_child
 
 __tracebackhide__ = is_expected
 

@@ -1,9 +1,9 @@
 """Runs a command in a Linux VM through `hvlab vm ssh`."""
 
+from hvlab._shared import ERRORS
 from hvlab.errors import Inconclusive, Refused, is_expected
 from hvlab.io.shell import run_hvlab
 from hvlab.remoting import CommandResult
-from protocol.client.io.batch import ERRORS
 
 __tracebackhide__ = is_expected
 

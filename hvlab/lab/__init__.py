@@ -14,6 +14,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import Any, Self
 
+from hvlab._shared import in_thread
 from hvlab.errors import Refused, is_expected
 from hvlab.io import redirects
 from hvlab.lab._faults import LabFaults
@@ -22,7 +23,6 @@ from hvlab.lab._lifetime import OPEN, Lifetime
 from hvlab.lab._scripts import LabScripts
 from hvlab.lab._vms import LabVms
 from hvlab.remoting import WinrmEndpoint
-from protocol.client.io.batch import in_thread
 
 __tracebackhide__ = is_expected
 

@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import quote
 
+from hvlab._shared import Command
 from hvlab.errors import LabError, in_python_terms, is_expected
 from hvlab.io import redirects
 from hvlab.io.api import Api
@@ -15,7 +16,6 @@ from hvlab.lab._check import Check
 from hvlab.lab._connection import Argument, Connection, Option, as_flags
 from hvlab.lab._lifetime import Lifetime
 from hvlab.remoting import WinrmEndpoint
-from protocol.client.io.batch import Command
 
 __tracebackhide__ = is_expected
 

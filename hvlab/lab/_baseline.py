@@ -8,10 +8,10 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from hvlab._shared import Site
 from hvlab.errors import Failed, Refused, is_expected
 from hvlab.io.api import Api
 from hvlab.io.guest_resets import guest_resets
-from protocol.client.io.site import Site
 
 __tracebackhide__ = is_expected
 

@@ -5,9 +5,9 @@ from collections.abc import Sequence
 
 from hvlab._plugin.names import OVERDUE, UNCHECKED
 from hvlab._plugin.notes import add_note, warn
+from hvlab._shared import Command
 from hvlab.errors import Inconclusive, LabError, Violated, is_expected
 from hvlab.lab._connection import Connection
-from protocol.client.io.batch import Command
 
 __tracebackhide__ = is_expected
 

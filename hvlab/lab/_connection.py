@@ -11,10 +11,9 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
+from hvlab._shared import BATCH, Command, CommandPool, Site, find_site, in_thread
 from hvlab.errors import LabError, Refused, is_expected
 from hvlab.io.api import Api
-from protocol.client.io.batch import BATCH, Command, CommandPool, in_thread
-from protocol.client.io.site import Site, find_site
 
 __tracebackhide__ = is_expected
 

@@ -5,9 +5,9 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from hvlab._shared import Command
 from hvlab.errors import Inconclusive, Refused, is_expected
 from hvlab.state import Disruption, read
-from protocol.client.io.batch import Command
 
 __tracebackhide__ = is_expected
 

@@ -9,12 +9,11 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any, NamedTuple
 from urllib.parse import quote
 
+from hvlab._shared import read_calls, timeouts
 from hvlab.errors import LabError
-from hvlab.io import timeouts
 from hvlab.io.guest_resets import linux_rows
 from hvlab.lab._disruptions import read_account
 from hvlab.lab._lifetime import Lifetime
-from protocol.client.io.calls import read_calls
 
 OUTPUT_LINES, LOG_LINES, LINE_LENGTH_MAX = 60, 15, 500
 EVENTS_TIMEOUT_S = 10.0

@@ -3,6 +3,7 @@
 from collections.abc import Mapping
 from typing import Unpack, get_args
 
+from hvlab._shared import in_thread
 from hvlab.errors import Refused, is_expected
 from hvlab.faults import (
     HELD_FAULTS,
@@ -15,7 +16,6 @@ from hvlab.faults import (
 )
 from hvlab.lab._base import LabBase, _python_terms
 from hvlab.lab._connection import as_flags
-from protocol.client.io.batch import in_thread
 
 __tracebackhide__ = is_expected
 

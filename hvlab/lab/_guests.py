@@ -5,6 +5,7 @@ from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Any
 
+from hvlab._shared import in_thread
 from hvlab.errors import Refused, is_expected
 from hvlab.io import redirects
 from hvlab.io.guest_ports import PortProbe, find_port
@@ -15,7 +16,6 @@ from hvlab.lab._base import LabBase
 from hvlab.lab._port_wait import PortWait
 from hvlab.remoting import CommandFailed, CommandResult
 from hvlab.state import Vm, read
-from protocol.client.io.batch import in_thread
 
 __tracebackhide__ = is_expected
 

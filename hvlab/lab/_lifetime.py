@@ -14,6 +14,7 @@ from typing import Any
 
 from hvlab._plugin.names import REFUSED
 from hvlab._plugin.notes import warn
+from hvlab._shared import in_thread
 from hvlab.errors import Inconclusive, LabError, Refused, Unreachable, is_expected
 from hvlab.faults import Fault, HeldFaults
 from hvlab.io.refusals import RefusalReader
@@ -27,7 +28,6 @@ from hvlab.lab._baseline import (
 from hvlab.lab._check import Check
 from hvlab.lab._connection import Connection
 from hvlab.lab._unawaited import UnawaitedCalls
-from protocol.client.io.batch import in_thread
 
 __tracebackhide__ = is_expected
 

@@ -5,12 +5,12 @@ import contextlib
 import inspect
 from collections.abc import AsyncIterator, Callable
 
+from hvlab._shared import in_thread
 from hvlab.clients import Clients
 from hvlab.errors import Inconclusive, NotSeen, Refused, Unreachable, is_expected
 from hvlab.lab._base import LabBase, _python_terms
 from hvlab.lab._disruptions import read_account
 from hvlab.state import ClusterState, Disruption, Event, Vm, cluster_state, read
-from protocol.client.io.batch import in_thread
 
 __tracebackhide__ = is_expected
 

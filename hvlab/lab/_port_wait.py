@@ -7,6 +7,7 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any
 from urllib.parse import quote
 
+from hvlab._shared import PROGRAM_EXITED, EventId
 from hvlab.errors import Failed, LabError, NotSeen, Unreachable, is_expected
 from hvlab.io.api import Api
 from hvlab.remoting import CommandResult
@@ -15,11 +16,6 @@ __tracebackhide__ = is_expected
 
 POLL_INTERVAL_S = 0.1
 RETRY_INTERVAL_S = 1.0
-RESOURCE_FAILED = 1069
-GROUP_OFFLINE = 1204
-GUEST_READY = 9218
-PROGRAM_EXITED = "program-exited"
-"""The `cause` of that failure. After any other, the wait goes on."""
 
 _OWN_EXIT = re.compile(r"hvlab: the program exited with status \d+\n\Z")
 
@@ -31,8 +27,8 @@ def find_exit(earlier: Sequence[Row], later: Sequence[Row]) -> str | None:
 
     A boot that was ready before does not count: a test that ends it waits for the next one.
     """
-    endings = [event for event in later if event["id"] != GUEST_READY]
-    if earlier and earlier[-1]["id"] == GUEST_READY:
+    endings = [event for event in later if event["id"] != EventId.GUEST_READY]
+    if earlier and earlier[-1]["id"] == EventId.GUEST_READY:
         endings = endings[1:]
     return next((event["text"] for event in endings if event.get("cause") == PROGRAM_EXITED), None)
 
@@ -158,7 +154,7 @@ class PortWait:
         return f"the boot of {self._name} ended before port {self._port} was ready"
 
     async def _events(self, **page: int) -> list[Row]:
-        ids = f"{RESOURCE_FAILED},{GROUP_OFFLINE},{GUEST_READY}"
+        ids = f"{EventId.RESOURCE_FAILED},{EventId.GROUP_OFFLINE},{EventId.GUEST_READY}"
         return list(await self._api.get("/log", group=self._name, id=ids, **page))
 
     async def _last_lines(self) -> str:

@@ -7,13 +7,12 @@ import tempfile
 from collections.abc import Iterable
 from pathlib import Path
 
+from hvlab._shared import Call, read_calls
 from hvlab.errors import Refused, is_expected
 from hvlab.io.shell import run_shell
 from hvlab.lab._base import LabBase
 from hvlab.lab._connection import Argument, as_flags, as_word
 from hvlab.remoting import ScriptFailed, ScriptResult, WinrmEndpoint
-from protocol.client.calls import Call
-from protocol.client.io.calls import read_calls
 
 __tracebackhide__ = is_expected
 

@@ -6,14 +6,12 @@ from typing import Any, Unpack
 from urllib.parse import quote
 
 from hvlab._plugin.progress import announce_if_slow
+from hvlab._shared import convert_image, in_thread, pack_files
 from hvlab.errors import Failed, Inconclusive, Refused, Unreachable, is_expected
 from hvlab.lab._new_vm import RESOURCE_PREFIXES, NewVm, translate
 from hvlab.lab._observation import LOOK_EVERY_S, WITHIN_S, LabObservation
 from hvlab.options import MigrateOptions, VmOptions
 from hvlab.state import Migration, Vm, read
-from protocol.client.io.batch import in_thread
-from protocol.client.io.container_images import convert_image
-from protocol.client.io.program_files import pack_files
 
 __tracebackhide__ = is_expected
 

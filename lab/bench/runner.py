@@ -15,7 +15,7 @@ import rich.table
 import typer
 import uvloop
 
-from cli.errors import CliError, error_json
+from cli.errors import error_json
 from cli.io.terminal import Terminal
 from lab.bench import Part
 from lab.bench.benchmark import (
@@ -46,7 +46,7 @@ WIDTH = 150
 
 DEFAULT_ROUNDS = 10
 GUIDE_ROUNDS = 3
-FAILURES = (LabError, CliError, ClusterError, OSError, RuntimeError, subprocess.SubprocessError)
+FAILURES = (LabError, ClusterError, OSError, RuntimeError, subprocess.SubprocessError)
 """What a benchmark raises if a lab or another program fails under it."""
 
 
@@ -198,9 +198,7 @@ class _Progress:
         self.output.save(is_final=False)
 
 
-def run_and_keep(
-    name: str, measure: Callable[[], PartResult], output: Output
-) -> LabError | CliError | None:
+def run_and_keep(name: str, measure: Callable[[], PartResult], output: Output) -> LabError | None:
     """Run one benchmark and save its result. If it fails, keep what it has and return the error."""
 
     def check_machine() -> None:
@@ -209,13 +207,13 @@ def run_and_keep(
 
     check_machine()
     output.unfinished = name
-    failure: LabError | CliError | None = None
+    failure: LabError | None = None
     try:
         result = measure()
         if result.failure:
             failure = LabError(f"{name}: {result.failure}")
     except FAILURES as error:
-        failure = error if isinstance(error, LabError | CliError) else LabError(f"{name}: {error}")
+        failure = error if isinstance(error, LabError) else LabError(f"{name}: {error}")
         so_far = output.results.get(name, PartResult({"not_available": str(error)}, []))
         tables = [*so_far.tables, Table(name, ("result",), [(f"failed: {error}",)])]
         result = dataclasses.replace(so_far, tables=tables, failure=str(error) or repr(error))

@@ -11,17 +11,14 @@ from typing import Any
 
 import typer
 
-from cli.errors import EXIT_OK, CliError, UsageError
+from cli.errors import EXIT_OK, UsageError
 from cli.io.runner import Program, invoke
 from cli.session import Json, examples
 from lab.commands.labs import ReapingRunner
 from lab.commands.program import program
 from lab.commands.replies import print_reply
-from lab.common.errors import LabError
 from protocol.io.fork_server import use_fork_server
 from protocol.io.text_file import read_input_line
-
-KNOWN_ERRORS = (CliError, LabError)
 
 
 def batch(as_json: Json = False) -> None:
@@ -44,7 +41,7 @@ def batch(as_json: Json = False) -> None:
                 code, answer = _run_json(program, args, runner)
                 print_reply(code, answer)
             else:
-                code = invoke(program, args, runner, KNOWN_ERRORS)
+                code = invoke(program, args, runner)
             codes.append(code)
     raise typer.Exit(next((code for code in codes if code != EXIT_OK), EXIT_OK))
 
@@ -75,7 +72,7 @@ def _run_json(program: Program, args: Sequence[str], runner: ReapingRunner) -> t
     """
     out = io.StringIO()
     with contextlib.redirect_stdout(out):
-        code = invoke(program, [*args, "--json"], runner, KNOWN_ERRORS)
+        code = invoke(program, [*args, "--json"], runner)
     answers = list(_json_values(out.getvalue()))
     return code, answers[0] if len(answers) == 1 else answers
 

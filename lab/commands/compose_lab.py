@@ -13,7 +13,6 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
-from cli.errors import CliError
 from cli.io.runner import run
 from lab.commands.replies import print_failure, print_reply
 from lab.common.errors import LabError
@@ -86,7 +85,7 @@ def main() -> None:
             for _ in sys.stdin:
                 lab.save_logs()
                 print_reply(0, {})
-        except (CliError, LabError) as error:
+        except LabError as error:
             print_failure(error)
 
 

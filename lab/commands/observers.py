@@ -208,7 +208,7 @@ def main(name: str) -> None:
     while line := sys.stdin.readline():
         try:
             print_reply(0, run(_observe(reach_lab(name or None), shlex.split(line), lines)))
-        except (CliError, LabError) as error:
+        except LabError as error:
             print_failure(error)
 
 

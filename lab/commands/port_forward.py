@@ -15,7 +15,6 @@ import sys
 from collections.abc import Callable, Coroutine, Sequence
 from functools import partial
 
-from cli.errors import CliError
 from cli.io.runner import run
 from lab.commands.labs import reach_lab
 from lab.commands.replies import print_failure, print_reply
@@ -89,5 +88,5 @@ def main(name: str, container: str, vm: str, address: str, port: str) -> None:
 if __name__ == "__main__":
     try:
         main(*shlex.split(sys.stdin.readline()))
-    except (CliError, LabError) as error:
+    except LabError as error:
         print_failure(error)

@@ -157,7 +157,7 @@ def power(
         report_progress()  # only now, because the caller may end its session on this line
         try:
             run(operate())
-        except (CliError, LabError) as exc:
+        except LabError as exc:
             print(f"power {operation} {node}: {exc}", file=sys.stderr, flush=True)
             with contextlib.suppress(OSError):  # nobody may be reading any more
                 print(json.dumps(error_json(exc)), flush=True)

@@ -2,7 +2,7 @@
 
 import json
 
-from cli.errors import CliError, error_json
+from cli.errors import error_json
 from lab.common.errors import LabError
 
 
@@ -10,5 +10,5 @@ def print_reply(exit_code: int, answer: object) -> None:
     print(json.dumps({"exit": exit_code, "answer": answer}), flush=True)
 
 
-def print_failure(error: CliError | LabError) -> None:
+def print_failure(error: LabError) -> None:
     print_reply(error.exit_code, error_json(error))

@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path
 
-from cli.errors import CliError, Inconclusive
+from cli.errors import Inconclusive
 from cli.io.client import Client
 from lab.common.errors import (
     LabError,
@@ -199,7 +199,7 @@ async def _recover_and_apply(
 
 async def _has_changed_sources(record: LabRecord, topology: Topology) -> bool:
     if has_programs(topology):
-        with contextlib.suppress(CliError, LabError):  # there is no leader, or no cluster
+        with contextlib.suppress(LabError):  # there is no leader, or no cluster
             return bool(await find_changed_sources(Client(await leading_api(record)), topology))
     return False
 

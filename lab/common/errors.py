@@ -3,16 +3,7 @@
 The class names determine the `--json` error codes, so they are fixed.
 """
 
-from typing import ClassVar
-
-
-class LabError(Exception):
-    """A lab operation failed or was refused.
-
-    The message is one sentence that the user can act on.
-    """
-
-    exit_code: ClassVar[int] = 1
+from protocol.client.errors import LabError as LabError
 
 
 class TopologyError(LabError):

@@ -7,7 +7,6 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
-from cli.errors import CliError
 from console.live.faults import (
     ActiveFault,
     Fault,
@@ -99,7 +98,7 @@ class LabFaults:
 def _as_fault_error() -> Iterator[None]:
     try:
         yield
-    except (LabError, CliError, OSError) as error:
+    except (LabError, OSError) as error:
         raise FaultError(str(error)) from error
 
 

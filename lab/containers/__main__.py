@@ -11,7 +11,6 @@ from typing import Annotated
 import typer
 
 from cli.confirmation import confirm_deletion
-from cli.errors import CliError
 from cli.io import runner
 from lab.common.errors import LabError
 from lab.containers import image
@@ -147,4 +146,4 @@ if __name__ == "__main__":
     for number in TERMINATION_SIGNALS:
         if signal.getsignal(number) is not signal.SIG_IGN:  # if ignored, the parent cleans up
             signal.signal(number, _on_signal)
-    runner.main(lambda _word: app, runner.LiveRunner(), (CliError, LabError))
+    runner.main(lambda _word: app, runner.LiveRunner())

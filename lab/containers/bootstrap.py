@@ -8,7 +8,7 @@ from functools import partial
 from pathlib import Path
 
 from cli.docker_commands import compose_command, compose_project
-from cli.errors import CliError, NoApi, RequestRefused
+from cli.errors import CliError, Unreachable
 from cli.io.client import Client
 from cli.settled import Part
 from lab.common.errors import LabError
@@ -208,7 +208,7 @@ async def _until_started(url: str, topology: Topology, wait_s: float) -> None:
         try:
             status = await Client(url, timeout_s=0).get("/status")
         except CliError as exc:
-            if not isinstance(exc, NoApi) and getattr(exc, "status", None) != 503:
+            if not isinstance(exc, Unreachable) and getattr(exc, "status", None) != 503:
                 raise
             problem = exc
             continue
@@ -228,7 +228,7 @@ async def _create_cluster(provisioner: Provisioner) -> bool:
     topology = provisioner.topology
     try:
         await provisioner.create_cluster()
-    except (RequestRefused, LabError):
+    except LabError:
         if not await has_cluster(api):
             raise
     else:

@@ -9,7 +9,6 @@ import sys
 from collections.abc import Sequence
 from typing import NoReturn
 
-from cli.errors import CliError
 from cli.io.runner import run
 from lab.common.errors import LabError
 from lab.containers import console_socket
@@ -39,7 +38,7 @@ def main(options: Sequence[str]) -> NoReturn:
         topology = load_topology(run(prepared_lab()).topology_path)
         start_switch(topology, os.environ)
         run(form_once(os.environ["HVLAB_API"], topology, short_log.log, PROGRESS, FOLDER))
-    except (CliError, LabError) as exc:
+    except LabError as exc:
         sys.exit(f"hvlab: the lab was not set up: {exc}. docker compose up tries again.")
     keep_running((sys.executable, "-m", console_socket.__name__))
     short_log.log(f"Command line: docker compose exec {CONSOLE} hvlab status")

@@ -13,7 +13,6 @@ from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import TypeVar, cast
 
-from hvlab import __version__
 from lab.common.errors import LabError, StartFailed
 from lab.containers import remote_worker
 from lab.containers.compose_file import CONSOLE
@@ -25,6 +24,7 @@ from lab.process.home import Home
 from lab.process.interrupts import uninterrupted
 from lab.topology.topology import Topology
 from protocol.client.io.site import Site
+from protocol.version import VERSION
 
 REPLY_BYTES_MAX = 1 << 28
 CLEAN_UP_TIMEOUT_S = 120.0
@@ -140,7 +140,7 @@ async def _read_result(replies: asyncio.StreamReader, report: Report) -> object:
 
 def has_this_version(site: Site) -> bool:
     """Work is pickled, so only the same version of hvlab can do it."""
-    return run_command(site.module("lab", "--version")) == f"hvlab {__version__}"
+    return run_command(site.module("lab", "--version")) == f"hvlab {VERSION}"
 
 
 async def _in_thread(call: Callable[[], Result]) -> Result:

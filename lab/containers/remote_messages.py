@@ -14,7 +14,6 @@ from pathlib import Path
 from types import MappingProxyType
 from typing import Any
 
-from cli.errors import CliError
 from lab.common.errors import LabError
 
 RESULT_CLASSES = {
@@ -69,7 +68,7 @@ class _Pickler(pickle.Pickler):
                 return dict.keys, (dict.fromkeys(value),)
             case enum.Enum():  # some versions of Python would call getattr
                 return type(value), (value.value,)
-            case LabError() | CliError():
+            case LabError():
                 names = [kind.__name__ for kind in type(value).__mro__]
                 return _rebuild_error, (names, str(value), vars(value))
         return NotImplemented
@@ -88,7 +87,7 @@ def _rebuild_path(text: str) -> Path:
 
 def _rebuild_error(names: list[str], message: str, fields: Mapping[str, object]) -> Exception:
     """Return an error of the first class in `names` that this process knows."""
-    known = {kind.__name__: kind for base in (CliError, LabError) for kind in _family(base)}
+    known = {kind.__name__: kind for kind in _family(LabError)}
     kind = next(known[name] for name in names if name in known)
     error = kind.__new__(kind, message)  # the constructors differ
     vars(error).update(fields)

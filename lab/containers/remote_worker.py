@@ -12,7 +12,6 @@ import sys
 from collections.abc import Callable
 from functools import partial
 
-from cli.errors import CliError
 from cli.io.runner import run
 from lab.common.errors import LabError
 from lab.common.polling import until
@@ -51,7 +50,7 @@ async def _work(request: bytes, reply: Callable[[Reply, object], None]) -> None:
         work = decode_request(request)
         await until("the console's container did not start", is_prepared, PREPARE_TIMEOUT_S)
         reply(Reply.RESULT, await work(HOME, partial(reply, Reply.NOTE)))
-    except (CliError, LabError) as error:
+    except LabError as error:
         reply(Reply.ERROR, error)
     except asyncio.CancelledError:
         reply(Reply.RESULT, None)

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any
 
-from cli.errors import CliError, RequestRefused
+from cli.errors import RequestRefused
 from cli.io.client import Client
 from cli.paths import path
 from coordinator.store.group_properties import GROUP, RESOURCE
@@ -98,7 +98,7 @@ class Applier:
             step = change.look_up(_STEPS) or Applier._leave_to_programs
             try:
                 await step(self, change)
-            except (CliError, LabError) as error:
+            except LabError as error:
                 problems.append((change, str(error).rstrip(".")))
                 continue
             if step is not Applier._create_vm:  # that records the settings with which it began

@@ -23,7 +23,7 @@ EDITED = "edited"
 
 def read_files(vm: str, files: Mapping[str, str]) -> dict[str, Any]:
     """Return the field `files` of the API. Raises TopologyError."""
-    from hvlab import errors  # deferred: few labs need them
+    from protocol.client import errors  # deferred: few labs need them
     from protocol.client.io.program_files import pack_files
 
     try:

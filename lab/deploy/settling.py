@@ -6,7 +6,7 @@ import math
 from collections.abc import AsyncIterator, Callable, Collection, Sequence
 
 from cli.cluster_status import get_summary
-from cli.errors import CliError, NoApi, RequestRefused
+from cli.errors import CliError, RequestRefused, Unreachable
 from cli.io.client import Client
 from cli.settled import (
     BLOCKED_WAIT_S,
@@ -57,7 +57,7 @@ async def read_lab_missing(
         clusters = await api.get("/clusters")
         members = {node["name"] for cluster in clusters for node in cluster["nodes"]}
         missing = await _missing_free_nodes(api, set(nodes) - members)
-    except (NoApi, RequestRefused) as error:
+    except (Unreachable, RequestRefused) as error:
         return [unanswered(error)]
     # Without a cluster, there must still be a leader that could form one.
     for each in [api.for_cluster(cluster["name"]) for cluster in clusters] or [api]:

@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from cli.docker_commands import FOLDER_VARIABLE, compose_command, compose_project, process_fault
-from cli.errors import CliError, Inconclusive
+from cli.errors import Inconclusive
 from lab.common.errors import LabError
 from lab.common.polling import Poll
 from lab.process.home import LabRecord, read_record
@@ -147,7 +147,7 @@ def rewire(lab: LabRecord, before: "tuple[Cut, ...]", after: "tuple[Cut, ...]") 
             send(program.name, after)
     except BaseException:
         for name in asked:
-            with contextlib.suppress(CliError, LabError):  # report the original error
+            with contextlib.suppress(LabError):  # report the original error
                 send(name, before)
         raise
 
@@ -156,7 +156,7 @@ def matched_flows(lab: LabRecord) -> set[str]:
     """Return the flows that have met a link fault in any container that replies."""
     flows: set[str] = set()
     for program in lab.programs:
-        with contextlib.suppress(CliError, LabError):
+        with contextlib.suppress(LabError):
             flows.update(ask_supervisor(lab, program.name, {"do": "hits"}, HITS_TIMEOUT_S))
     return flows
 

@@ -4,7 +4,6 @@ import contextlib
 from collections.abc import Iterator
 from dataclasses import asdict
 
-from cli.errors import CliError
 from lab.common.errors import LabError
 from lab.deploy.shared_folder import ContainerStopped, ask_supervisor
 from lab.net.fabric.layout import SUPERVISED
@@ -29,7 +28,7 @@ def _read_counters(record: LabRecord, network: str) -> Traffic:
             classes = totals_by_class(_read_containers(record, network))
         else:
             classes = read_class_traffic(record, network)
-    except (CliError, LabError) as error:
+    except LabError as error:
         return Traffic(classes=None, reason=str(error))
     if not classes:
         return Traffic(classes=None, reason="to count them, give the network a rate")

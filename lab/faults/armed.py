@@ -11,7 +11,7 @@ import math
 import random
 from collections.abc import AsyncIterator, Mapping
 
-from cli.errors import CliError, Inconclusive, UsageError
+from cli.errors import Inconclusive, UsageError
 from cli.io.client import Client
 from lab.common.errors import LabError, UnknownNode
 from lab.common.polling import Poll
@@ -37,7 +37,7 @@ from protocol.naming import resolve
 from protocol.units import plural
 
 WATCH_INTERVAL_S = 0.2
-FAULT_ERRORS = (CliError, LabError, OSError)
+FAULT_ERRORS = (LabError, OSError)
 
 
 class ArmedFault:

@@ -8,7 +8,6 @@ import asyncio
 import contextlib
 from collections.abc import Collection
 
-from cli.errors import CliError
 from lab.common.errors import LabError
 from lab.faults.effects import BlockedFile, Effect, SanDelay, SanPathCut, WitnessOffline
 from lab.faults.observing import ask_san
@@ -39,9 +38,9 @@ async def counted_hits(lab: LabRecord, effects: Collection[Effect]) -> set[Effec
     if cuts := [effect for effect in effects if isinstance(effect, Cut)]:
         from lab.faults.wires.faults import hits_on_frames, matched_flows  # deferred: slow
 
-        with contextlib.suppress(LabError, CliError, OSError):  # the fault must still be healable
+        with contextlib.suppress(LabError, OSError):  # the fault must still be healable
             hits.update(await asyncio.to_thread(hits_on_frames, lab))
-        with contextlib.suppress(LabError, CliError, OSError):
+        with contextlib.suppress(LabError, OSError):
             flows = await asyncio.to_thread(matched_flows, lab) if host_cuts(cuts) else set()
             hits.update(cut for cut in cuts if not flows.isdisjoint(cut.flows.values()))
     on_san = [effect for effect in effects if isinstance(effect, SanDelay | SanPathCut)]

@@ -3,7 +3,6 @@
 from collections.abc import Iterator
 from typing import Any
 
-from cli.errors import CliError
 from lab.common.errors import LabError
 from lab.faults import san_admin, witness_folders
 from lab.faults.effects import Effect, Killed, Paused, SanDelay, SanPathCut, WitnessOffline
@@ -37,7 +36,7 @@ async def ask_san(lab: LabRecord, command: str) -> dict[str, Any] | None:
     try:
         async with timeouts.timeout(SAN_TIMEOUT_S):
             return await san_admin.send_command(lab, do=command)
-    except (LabError, CliError, OSError):
+    except (LabError, OSError):
         return None
 
 

@@ -13,7 +13,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from cli.errors import CliError, RequestRefused, UsageError
+from cli.errors import RequestRefused, UsageError
 from cli.io.client import Client
 from cli.io.http import Http
 from cli.paths import path
@@ -63,7 +63,7 @@ class NodeService:
             await self._warn_of_last_spare(api)
             if cluster := await self._cluster(api):
                 await self._drain_and_stop(cluster)
-        except (CliError, LabError, OSError) as exc:
+        except (LabError, OSError) as exc:
             if self._node:
                 self._report(
                     f"{self._node} stops without having left the cluster, so guests on it and on "
@@ -76,7 +76,7 @@ class NodeService:
             self._pending(START).touch()
 
     async def rejoin(self) -> None:
-        """Undo `leave`, and wait until the node is a member. Raises CliError or LabError."""
+        """Undo `leave`, and wait until the node is a member. Raises LabError."""
         if not self._node or not any(self._pending(action).exists() for action in (START, RESUME)):
             return
         cluster = await self._cluster(await self._connect())
@@ -90,7 +90,7 @@ class NodeService:
 
     async def rejoin_eventually(self) -> None:
         while True:
-            with contextlib.suppress(CliError, LabError):
+            with contextlib.suppress(LabError):
                 await self.rejoin()
                 return
             await asyncio.sleep(RETRY_INTERVAL_S)
@@ -173,7 +173,7 @@ class NodeService:
         return None
 
     async def _connect(self) -> Client:
-        """Return a client once a coordinator leads. Raises CliError or LabError."""
+        """Return a client once a coordinator leads. Raises LabError."""
         if not self._manifest.api:
             raise LabError("its folder names no API: run hvlab hosts init, and copy it again")
         api = Client(",".join(self._manifest.api), http=_FolderHttp(self._folder))

@@ -19,7 +19,6 @@ from pathlib import Path
 
 import psutil
 
-from cli.errors import CliError
 from coordinator.history.io.log_rotator import rotating
 from lab.common.errors import LabError
 from lab.common.polling import Poll
@@ -275,7 +274,7 @@ async def supervise(
             await _until_listening([child for child in children if child.started.is_set()])
             try:
                 await service.rejoin()
-            except (CliError, LabError) as exc:
+            except LabError as exc:
                 notes.append(f"the node has not rejoined yet, and keeps trying: {exc}")
             names = ", ".join(child.program.name for child in children)
             _log("; ".join((f"started {names}", *notes)))

@@ -1,4 +1,6 @@
-"""The fork server's processes, and a child's first steps. `protocol.io.fork_server` has the protocol.
+"""The fork server's processes, and a child's first steps.
+
+`protocol.io.fork_server` describes the messages.
 
 There is one process for each group of programs, so that they import side by side. The coordinator
 and the agent are imported at once, and each other program when it is first requested.

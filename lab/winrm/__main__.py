@@ -27,7 +27,6 @@ def main() -> int:
     os.umask(0o077)
     start_reaper(*(() if args.ready_fd is None else (args.ready_fd,)))
     # Imported after the fork, which keeps the reaper small.
-    from cli.errors import CliError
     from lab.common.errors import LabError
     from lab.winrm.io.program import run
 
@@ -35,7 +34,7 @@ def main() -> int:
     logging.getLogger("lab.winrm").setLevel(logging.INFO)
     try:
         run(args.lab_dir, args.node, args.port, args.pwsh, args.ready_fd)
-    except (CliError, LabError, OSError) as error:
+    except (LabError, OSError) as error:
         sys.stderr.write(f"{error}\n")
         return 1
     return 0

@@ -2,12 +2,10 @@
 
 import re
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, fields
 from pathlib import PurePath
 from typing import Any, Literal
 from urllib.parse import unquote
-
-from hvlab.state import read
 
 READING_VERBS = ("Get-", "Test-", "Measure-", "Compare-")
 """These change nothing, even if they ask their question with a POST."""
@@ -109,4 +107,12 @@ def merge_entries(entries: Iterable[Mapping[str, Any]]) -> list[Call]:
             fields_by_id[call_id] = {"at": entry.get("time"), **entry}
         elif call_id in fields_by_id:  # otherwise its start has been rotated away
             fields_by_id[call_id].update(entry)
-    return [read(Call, fields) for fields in fields_by_id.values()]
+    return [_read_call(entry) for entry in fields_by_id.values()]
+
+
+def _read_call(entry: Mapping[str, Any]) -> Call:
+    values: dict[str, Any] = {}
+    for known in fields(Call):
+        if (value := entry.get(known.name)) is not None:
+            values[known.name] = tuple(value) if isinstance(value, list) else value
+    return Call(**values)

@@ -17,7 +17,7 @@ from protocol.io.peer_owner import Endpoint, local_peer_uid
 
 ProtocolFactory = Callable[[], asyncio.BaseProtocol]
 
-TAG = "[connection-refused]"
+REFUSAL_TAG = "[connection-refused]"
 """Ends the line of each refusal. The pytest plugin finds those lines in the logs by it."""
 
 log = logging.getLogger(__name__)
@@ -67,7 +67,8 @@ class OwnerGate:
         place = f" at {peer}" if peer else ""
         remedy += self._other_remedy
         self._warn(
-            f"refused a connection to {local[0]}:{local[1]} from {origin}{place}: {remedy} {TAG}"
+            f"refused a connection to {local[0]}:{local[1]} from {origin}{place}: "
+            f"{remedy} {REFUSAL_TAG}"
         )
 
     def admits_transport(self, transport: asyncio.BaseTransport) -> bool:

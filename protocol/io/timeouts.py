@@ -3,8 +3,6 @@
 Before Python 3.11.3, an expired timeout raises CancelledError instead of TimeoutError if its task
 has ever been cancelled (CPython gh-102780). That is so during the clean-up after Ctrl-C, and after
 a failed TaskGroup. Debian 12 has 3.11.2.
-
-`hvlab/io/timeouts.py` loads this file by its path, so it may import only the standard library.
 """
 
 import asyncio

@@ -9,7 +9,6 @@ from typing import Any
 import uvloop
 
 from cli.app import build
-from cli.errors import CliError
 from cli.io.runner import LiveRunner, invoke
 from cli.io.terminal import Terminal
 
@@ -48,5 +47,5 @@ def call(url: str, *args: str, timeout_s: float = 0.0, types: str | None = None)
         look_every_s=0.001,
         read_answer=lambda question: types,
     )
-    code = invoke(PROGRAM, args, runner, (CliError,))
+    code = invoke(PROGRAM, args, runner)
     return CliResult(code, out.getvalue(), err.getvalue())

@@ -7,7 +7,7 @@ import rich.console
 import typer
 
 from cli.command import Prompter, api_command
-from cli.errors import EXIT_NO_API, EXIT_USAGE, NoApi, UsageError
+from cli.errors import EXIT_NO_API, EXIT_USAGE, Unreachable, UsageError
 from cli.io.runner import LiveRunner, invoke
 from cli.session import Command, CommonOptions, Session
 from tests.cli import invocation  # noqa: F401 - opens the event loops' shared pipe before any test
@@ -20,7 +20,7 @@ def run(function, *args, lookups):
 
     def find_api(name):
         lookups.append(name)
-        raise NoApi("no lab")
+        raise Unreachable("no lab")
 
     app = typer.Typer()
     app.command("try")(api_command(function))

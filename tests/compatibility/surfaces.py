@@ -26,9 +26,9 @@ from cli.errors import (
     CliError,
     Inconclusive,
     Interrupted,
-    NoApi,
     NoLinuxImage,
     TlsFailed,
+    Unreachable,
     UsageError,
     error_json,
 )
@@ -78,7 +78,7 @@ from tests.support.pwsh import PowerShell
 CLI_ERRORS = (
     CliError,
     UsageError,
-    NoApi,
+    Unreachable,
     Inconclusive,
     Interrupted,
     LabError,
@@ -345,8 +345,8 @@ def package():
     yield from (f"Lab.{name}" for name in vars(hvlab.Lab()) if not name.startswith("_"))
     protocols = ("__enter__", "__exit__", "__aenter__", "__aexit__")
     yield from (f"Lab.{name}" for name in protocols if hasattr(hvlab.Lab, name))
-    yield from (f"LabError.{name}" for name in vars(hvlab.LabError("text")))
-    yield from {"__version__"} & vars(hvlab).keys()
+    yield from (f"LabError.{name}" for name in vars(hvlab.LabError("text", "code")))
+    yield from {"__version__"} & set(dir(hvlab))
 
 
 def policies():

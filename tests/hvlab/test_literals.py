@@ -1,4 +1,4 @@
-"""The public package imports none of the others, so its literal types repeat their tables."""
+"""Type checkers need the literal types of the public package, which repeat other tables."""
 
 from typing import get_args, get_type_hints
 
@@ -8,15 +8,10 @@ import typer
 from coordinator.networks.interfaces import NetworkState
 from hvlab import FaultName, Migration, Network, Node, Vm, Witness
 from hvlab.faults import HELD_FAULTS, UNDO_COMMANDS, FaultCommand, FaultOptions
-from hvlab.io import refusals
-from hvlab.lab import _port_wait
 from lab.commands.fault_options import EFFECT_OPTIONS
 from lab.commands.program import program
 from lab.faults.live import LIVE_FAULTS
 from lab.faults.options import FIELDS
-from protocol.event_ids import EventId
-from protocol.failure_causes import PROGRAM_EXITED
-from protocol.io import owner_gate
 from protocol.names import NodeState, Outcome, ResourceState, WitnessState
 from tests.support import option_types
 
@@ -45,17 +40,6 @@ def test_witness_states_are_those_of_the_api():
     states = get_args(get_type_hints(Witness)["state"])
 
     assert set(states) == {state.name.title() for state in WitnessState}
-
-
-def test_wait_for_a_port_has_the_codes_of_the_api():
-    assert _port_wait.RESOURCE_FAILED == EventId.RESOURCE_FAILED
-    assert _port_wait.GROUP_OFFLINE == EventId.GROUP_OFFLINE
-    assert _port_wait.GUEST_READY == EventId.GUEST_READY
-    assert _port_wait.PROGRAM_EXITED == PROGRAM_EXITED
-
-
-def test_refused_connections_are_found_by_the_tag_that_is_logged():
-    assert refusals.TAG.strip() == owner_gate.TAG
 
 
 def test_held_faults_are_those_that_need_a_holder():

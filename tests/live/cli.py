@@ -10,18 +10,16 @@ from typing import Any
 
 import uvloop
 
-from cli.errors import EXIT_OK, CliError
+from cli.errors import EXIT_OK
 from cli.io.runner import LiveRunner, invoke
 from lab.commands.labs import find_api, find_not_applied
 from lab.commands.program import program
-from lab.common.errors import LabError
 from lab.process.home import Home
 from tests.support.environment import without_settings
 from tests.support.forked_commands import run_hvlab
 
 ROOT = Path(__file__).parent.parent.parent
 WITHIN_S = 120.0
-KNOWN = (CliError, LabError)
 # The first loop of a process opens a pipe for all of them, which is no leak of any test.
 uvloop.new_event_loop().close()
 
@@ -68,7 +66,7 @@ class Cli:
         try:
             with contextlib.redirect_stdout(out), contextlib.redirect_stderr(err):
                 runner = LiveRunner(find_api, find_not_applied=find_not_applied, timeout_s=0.2)
-                code = invoke(program, args, runner, KNOWN)
+                code = invoke(program, args, runner)
         finally:
             os.environ.clear()
             os.environ.update(before)

@@ -16,7 +16,7 @@ from pathlib import Path
 
 import aiohttp
 
-from cli.errors import CliError, Inconclusive
+from cli.errors import Inconclusive
 from coordinator.__main__ import LOG_SIZE_VARIABLE
 from lab.common.errors import LabError
 from lab.common.polling import Poll
@@ -115,7 +115,7 @@ def main(argv):
     try:
         with tempfile.TemporaryDirectory(prefix="hvlab-soak-") as folder:
             asyncio.run(soak(options, Home(Path(folder)), samples))
-    except (CliError, LabError, aiohttp.ClientError) as exc:
+    except (LabError, aiohttp.ClientError) as exc:
         print(f"soak: inconclusive after {len(samples)} migrations: {exc}", file=sys.stderr)
         return 2
     finally:

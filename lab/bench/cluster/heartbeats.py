@@ -17,7 +17,6 @@ from typing import Any
 import uvloop
 
 from agent.memory.io.guest_memory import available_bytes
-from cli.errors import CliError
 from lab.bench.benchmark import (
     Options,
     PartResult,
@@ -202,7 +201,7 @@ async def _migrate_repeatedly(cluster: Cluster, vms: Sequence[str], load: Load) 
                     record = await cluster.wait_ended(
                         await cluster.migrate(vm, target), MIGRATION_TIMEOUT_S
                     )
-                except (LabError, CliError):  # the control is expected to lose nodes
+                except LabError:  # the control is expected to lose nodes
                     await asyncio.sleep(DELAY_S)
                 else:
                     if record["outcome"] == "completed":

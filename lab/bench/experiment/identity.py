@@ -10,7 +10,6 @@ from collections.abc import Iterator, Sequence
 from importlib.metadata import version
 from pathlib import Path
 
-import hvlab
 from lab.bench.experiment.design import Experiment, settings_of
 from lab.bench.experiment.labs import OWN_LAB, LabChoice
 from lab.bench.experiment.machine_features import machine_features
@@ -20,6 +19,7 @@ from lab.common.errors import TopologyError
 from lab.containers.image import source_hash
 from lab.report.page import Machine
 from lab.topology.topology import VM_FILE_KEYS
+from protocol.version import VERSION
 from protocol.workload import BUILTIN_TRACES, parse_workload
 
 LIBRARIES = ("numpy", "uvloop", "zstandard", "lz4")
@@ -94,7 +94,7 @@ def changed_conditions(start: Run, now: Run) -> list[str]:
 
 
 def installed_versions() -> dict[str, str]:
-    return {"hvlab": hvlab.__version__, **{name: version(name) for name in LIBRARIES}}
+    return {"hvlab": VERSION, **{name: version(name) for name in LIBRARIES}}
 
 
 def _fingerprint(experiment: Experiment, predict: bool, lab: LabChoice) -> str:

@@ -5,6 +5,7 @@ import math
 from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from functools import partial
 
+from cli.errors import CliError
 from lab.bench.experiment.case import Case
 from lab.bench.experiment.cluster_settings import ALL_NETWORKS
 from lab.bench.experiment.conditions import Unsupported
@@ -54,6 +55,8 @@ async def changed_links(
     try:
         try:
             await active.apply(fault_id, [*others, *changes])
+        except CliError:  # a failure of the API is no limit of this lab
+            raise
         except LabError as error:
             raise Unsupported(str(error)) from error
         yield

@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from pydantic import TypeAdapter
 
+from cli.errors import CliError
 from coordinator.migration.io.forecast_schemas import EstimateBody
 from lab.bench.experiment import actions, effects, machine_load, theory
 from lab.bench.experiment.arranging import arranged, read_inventory
@@ -55,6 +56,8 @@ async def check(testbed: Testbed, case: Case) -> None:
             change.check()
         for fault in create_faults(lab, case, place, [testbed.vm]):
             await fault.check()
+    except CliError:  # a failure of the API is no limit of this lab
+        raise
     except LabError as error:
         raise Unsupported(str(error)) from error
 

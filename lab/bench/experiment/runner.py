@@ -15,7 +15,7 @@ from typing import IO, Any
 import uvloop
 
 from agent.memory.io.guest_memory import available_bytes
-from cli.errors import CliError, RequestRefused
+from cli.errors import RequestRefused
 from lab.bench.experiment import one_run
 from lab.bench.experiment.case import Case
 from lab.bench.experiment.conditions import Unsupported
@@ -389,7 +389,7 @@ async def _run(testbed: Testbed, case: Case, warmup: int, predict: bool) -> Run:
         return await one_run.measure(testbed, case)
     except Unsupported:
         raise
-    except (LabError, CliError) as error:
+    except LabError as error:
         if isinstance(error, NotRestored) and not testbed.is_own:
             raise
         if isinstance(error, RequestRefused) and error.code == ErrorCode.POST_COPY_UNAVAILABLE:

@@ -3,7 +3,6 @@
 import secrets
 from dataclasses import dataclass, field
 
-from cli.errors import CliError
 from lab.bench.experiment.conditions import Unsupported
 from lab.bench.experiment.testbed import Place, Testbed
 from lab.common.errors import LabError
@@ -46,7 +45,7 @@ class RunningLab(Testbed):
         try:
             with uninterrupted():
                 await self.abandon()
-        except (LabError, CliError) as error:
+        except LabError as error:
             raise LabError(
                 f"the experiment's VMs may still be in the lab ({error}): run hvlab vm stop and "
                 f"hvlab vm delete for {', '.join(self.vms)}"

@@ -135,6 +135,8 @@ async def migrate(
         attempt = await cluster.migrate(vm, to)
     try:
         record = await cluster.wait_ended(attempt, within_s, every_s)
+    except CliError:  # a failure of the API is no timeout
+        raise
     except LabError:
         raise NotAvailable(f"The migration did not finish within {within_s:g} s.") from None
     if record["outcome"] != "completed":
@@ -311,7 +313,7 @@ class Testbed:
                 await self.move(case)  # leaves an image on the next target
             record, run = await self.move(case)
             tracker = await self.dirty_tracker()
-        except (LabError, CliError) as error:
+        except LabError as error:
             await self.stop()
             raise NotAvailable(str(error)) from error
         return replace(

@@ -4,7 +4,6 @@ import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Awaitable, Callable
 
-from cli.errors import CliError
 from lab.common.errors import LabError
 from lab.process.interrupts import uninterrupted
 
@@ -24,7 +23,7 @@ async def afterwards(undo: Callable[[], Awaitable[object]], remedy: str) -> Asyn
     finally:
         try:
             await _finish(asyncio.ensure_future(undo()))
-        except (LabError, CliError) as error:
+        except LabError as error:
             raise NotRestored(f"the lab was not restored ({error}): {remedy}") from error
 
 

@@ -11,7 +11,6 @@ from typing import Any
 
 from agent.memory.io.guest_memory import VmMemory
 from agent.vm.io.fill import fill_memory
-from cli.errors import CliError
 from lab.bench.experiment.case import Case
 from lab.bench.experiment.design import Experiment
 from lab.bench.experiment.stats import Note, Spread, interleaved, ratios
@@ -148,7 +147,7 @@ async def _add_run(
         try:
             case_result.runs.append(await measure())
             return
-        except (LabError, CliError) as error:
+        except LabError as error:
             case_result.failures.append(str(error))
             if not case_result.runs:
                 case_result.missing = str(error)

@@ -12,6 +12,7 @@ from typing import Any
 
 import uvloop
 
+from cli.errors import CliError
 from lab.bench.benchmark import (
     Options,
     PartResult,
@@ -87,6 +88,8 @@ async def measure_emulated(
                     note(f"{fabric.name}, migration {number + 1}")
                     moved = await lab.measure(case)
                     emulated.totals_s.setdefault(fabric.name, []).append(moved.total_s)
+        except CliError:  # a failure of the API is no limit of this lab
+            raise
         except LabError as error:
             emulated.missing[fabric.name] = str(error)
     return emulated

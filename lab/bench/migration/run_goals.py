@@ -7,7 +7,6 @@ from typing import Any
 
 import uvloop
 
-from cli.errors import CliError
 from lab.bench.benchmark import Options, PartResult
 from lab.bench.experiment.stats import Spread
 from lab.bench.iperf import iperf_bytes_per_s
@@ -113,7 +112,7 @@ def _standalone(
         case = growth.IDLE if name == "large" else growth.WRITING
         series = uvloop.run(growth.measure_interleaved(case, memory_bytes, rounds, folder, note))
         return (growth.goodput_rows if name == "large" else growth.lag_rows)(*series)
-    except (LabError, CliError, OSError) as error:
+    except (LabError, OSError) as error:
         goals = PATH_GOALS.values() if name == "page-path" else STANDALONE[name]
         return [GoalResult(goal, missing=str(error)) for goal in goals]
 

@@ -5,7 +5,6 @@ import importlib.resources
 import os
 from collections.abc import Mapping
 
-from cli.errors import CliError
 from cli.io.client import Client
 from cli.io.runner import LiveRunner, run
 from cli.session import CommonOptions
@@ -37,7 +36,7 @@ def look_up(runner: LiveRunner, kind: str, given: Mapping[str, str]) -> list[str
         url = runner.api_for(CommonOptions(lab=given.get("--name"), api=given.get("--api")))
         api = Client(url, timeout_s=0).for_cluster(given.get("--cluster", ""))
         return run(asyncio.wait_for(_fetch(api, kind), TIMEOUT_S))
-    except (CliError, LabError, OSError):
+    except (LabError, OSError):
         return []
 
 

@@ -5,7 +5,6 @@ import os
 import tempfile
 from pathlib import Path
 
-from cli.errors import CliError
 from cli.io.runner import run
 from lab.common.errors import LabError
 from lab.deploy.cluster import Cluster, make_topology, prepare_linux_guests, running_cluster
@@ -35,7 +34,7 @@ def _try_migrations() -> Check:
         prepare_linux_guests(lambda _line: None)
         with tempfile.TemporaryDirectory(prefix="hvlab-kvm-") as folder:
             run(cancel_on_signals(_run_lab(Home.temporary(Path(folder, "home")))))
-    except (CliError, LabError) as error:
+    except LabError as error:
         problem = str(error).rstrip(".")
     detail = "a writing guest moved there and back, with every page compared and without a reboot"
     return Check(

@@ -12,7 +12,6 @@ from typing import TypeVar
 
 import typer
 
-from cli.errors import CliError
 from cli.io.client import Client
 from cli.io.runner import run
 from cli.io.terminal import Terminal
@@ -56,7 +55,7 @@ async def run_steps(
         try:
             async with watchdog.watching():
                 check, facts = await step(demo)
-        except (CliError, LabError) as exc:
+        except LabError as exc:
             check = Check(False, str(exc))
         results.append(Result(name, check, time.monotonic() - began, facts))
         report.verdict(results[-1])

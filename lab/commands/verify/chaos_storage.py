@@ -7,7 +7,7 @@ from typing import Annotated
 
 import typer
 
-from cli.errors import EXIT_FAILED, EXIT_OK, CliError, Inconclusive, Interrupted
+from cli.errors import EXIT_FAILED, EXIT_OK, Inconclusive, Interrupted
 from cli.io.runner import INTERRUPTED
 from lab.commands.labs import progress_printer
 from lab.commands.verify.chaos import STORAGE_ROUNDS, run_storage
@@ -26,7 +26,7 @@ def main(
     folder = Path(tempfile.mkdtemp(prefix="hvlab-chaos-"))
     try:
         code = run_storage(seed, rounds, Home(folder / "home"), ANY_PORT, note, as_json)
-    except (LabError, CliError) as exc:
+    except LabError as exc:
         note(f"hvlab: {exc}")
         code = INTERRUPTED if isinstance(exc, Interrupted) else EXIT_FAILED
         if isinstance(exc, Inconclusive):

@@ -94,7 +94,7 @@ async def wait_for_ssh(
     note: Callable[[str], None] = lambda line: None,
     cluster: str = "",
 ) -> SshTarget:
-    """Wait until the guest's ssh server answers. Raises LabError, or CliError from the API.
+    """Wait until the guest's ssh server answers. Raises LabError.
 
     In a container, `record` is the VM switch's folder.
     """

@@ -7,7 +7,6 @@ from typing import Literal
 
 from agent.io.state_dir import read_record
 from agent.witness.io.folder import WitnessFolder
-from cli.errors import CliError
 from lab.common.errors import LabError
 from lab.faults.san_admin import send_command
 from lab.net.netns import records
@@ -76,7 +75,7 @@ class ProgramRecorder:
     async def sample_links(self, lab: LabRecord, now: Callable[[], float]) -> None:
         fault_count = len(records.cuts(lab.state_dir))
         if lab.sans:
-            with contextlib.suppress(LabError, CliError):  # a dead SAN has a program line
+            with contextlib.suppress(LabError):  # a dead SAN has a program line
                 fault_count += len((await send_command(lab, do="show"))["cut"])
         self._changes.write_if_changed("", Wires(at=now(), hurt=fault_count))
 

@@ -5,7 +5,7 @@ import time
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
-from cli.errors import CliError, Inconclusive
+from cli.errors import Inconclusive
 from lab.common.errors import LabError
 from lab.process.home import Home
 from lab.windows.rehearsal.diagnosis import Diagnosis, diagnose, diagnose_open_error
@@ -293,7 +293,7 @@ class Rehearsal:
                 if case is not None and isinstance(error, Unfit):
                     self._ended.add(case.name)
                 raise Inconclusive(str(error)) from None
-            except (CliError, LabError) as error:
+            except LabError as error:
                 problem, is_patient = str(error), True
                 continue
             if abs(step_s := wall_clock.take_step_s()) > CLOCK_STEP_MAX_S:

@@ -4,7 +4,6 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import date
 
-import hvlab
 from lab.report.page import TONES, Page, Summary, Tone, render_page
 from lab.topology.memory import usable_bytes
 from lab.topology.topology import Topology
@@ -16,6 +15,7 @@ from lab.windows.whatif.cases import Scope
 from lab.windows.whatif.memory import gib
 from lab.windows.whatif.unknowns import describe
 from protocol.units import plural
+from protocol.version import VERSION
 from protocol.windows.personalities import Personality
 
 VERDICTS = {Tone.GOOD: "Passes", Tone.WARN: "Warning", Tone.BAD: "Fails", Tone.UNKNOWN: "Unknown"}
@@ -64,7 +64,7 @@ def render_html(topology: Topology, answers: Sequence[Answer], today: date) -> s
         title=f"What if a part of {topology.name} fails?",
         subtitle=f"Simulated as Windows Server {release}. Nothing was tried on the real cluster.",
         summary=_summary(answers, sections),
-        details={"Date": str(today), "Simulated by": f"hvlab {hvlab.__version__}"},
+        details={"Date": str(today), "Simulated by": f"hvlab {VERSION}"},
     )
     return render_page(
         page,

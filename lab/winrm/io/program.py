@@ -39,7 +39,7 @@ log = logging.getLogger(__name__)
 
 
 def run(folder: Path, name: str, port: int, pwsh: Path, ready_fd: int | None) -> None:
-    """Serve the endpoint of node `name`. Raises LabError or CliError if it cannot start."""
+    """Serve the endpoint of node `name`. Raises LabError if it cannot start."""
     lab = find_record(folder)
     if lab is None:
         raise LabError(f"there is no lab in {folder}")

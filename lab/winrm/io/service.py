@@ -7,13 +7,13 @@ import uuid
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
-from hvlab import __version__
 from lab.winrm import requests, responses
 from lab.winrm.faults import FaultKind, WsmanFault, timed_out
 from lab.winrm.io.node import Node
 from lab.winrm.io.shells import Host, PsrpShell, Shell, WinrsShell
 from lab.winrm.requests import Envelope, Operation
 from protocol.io import timeouts
+from protocol.version import VERSION
 
 SHELLS_MAX = 30
 """Windows' default MaxShellsPerUser."""
@@ -58,7 +58,7 @@ class Service:
     ) -> str:
         match operation:
             case requests.Identify():
-                return responses.identity(__version__)
+                return responses.identity(VERSION)
             case requests.GetConfig():
                 return responses.config()
             case requests.Create():

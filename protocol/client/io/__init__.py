@@ -1,1 +1,1 @@
-"""`api_client` calls the HTTP API, and `batch` drives an `hvlab batch` process at a lab's `site`."""
+"""`api_client` calls the HTTP API, and `batch` drives an `hvlab batch` process at a `site`."""

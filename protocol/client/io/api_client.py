@@ -3,9 +3,10 @@
 import asyncio
 from typing import Any
 
-from protocol.client.errors import CliError, LeaderWithoutTls, NoApi, TlsFailed
-from protocol.client.io.http import Transport, lost_response, redact
+from protocol.client.errors import CliError, LeaderWithoutTls, TlsFailed, Unreachable
+from protocol.client.io.http import SUMMARY_PATH, Transport, lost_response, redact
 from protocol.client.io.leader import LeaderLocator, Replaced
+from protocol.error_codes import ErrorCode
 
 PREFIX = "/api/v1"
 STATUS = f"{PREFIX}/status"
@@ -17,7 +18,12 @@ NOT_FOUND, MISDIRECTED = 404, 421
 RETRYABLE_STATUSES = (MISDIRECTED, 503)
 """Statuses that mean nothing was done: another coordinator is the leader, or there is none yet."""
 
-TAKEOVER_CODES = ("not-leader", "no-leader", "no-quorum", "stopping")
+TAKEOVER_CODES = (
+    ErrorCode.NOT_LEADER,
+    ErrorCode.NO_LEADER,
+    ErrorCode.NO_QUORUM,
+    ErrorCode.STOPPING,
+)
 TAKEOVER_TIMEOUT_FACTOR = 4
 """With several coordinators, TAKEOVER_CODES are retried for this multiple of the timeout."""
 
@@ -129,7 +135,7 @@ class ApiClient:
 
     async def _summary(self, url: str) -> Any:
         """Return a coordinator's status without its VMs."""
-        return await self._http.request(url, "GET", f"{STATUS}/summary", None, None)
+        return await self._http.request(url, "GET", SUMMARY_PATH, None, None)
 
     async def _redirect(self, follower: str, waited_s: float) -> str | None:
         """Return the URL of the leader that `follower` names, if the request should go there."""
@@ -152,4 +158,4 @@ class ApiClient:
 
 
 def _is_unavailable(error: CliError) -> bool:
-    return isinstance(error, NoApi) or getattr(error, "status", None) in RETRYABLE_STATUSES
+    return isinstance(error, Unreachable) or getattr(error, "status", None) in RETRYABLE_STATUSES

@@ -12,14 +12,19 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any, TypeVar
 
-from hvlab._plugin.names import WARNING
-from hvlab._plugin.notes import warn
-from hvlab.errors import Failed, Inconclusive, LabError, Refused, Unreachable, is_expected
+from protocol.client.errors import (
+    Failed,
+    Inconclusive,
+    LabError,
+    Refused,
+    Unreachable,
+    is_lab_error,
+)
 from protocol.io.fork_server import hold_fork_server
 from protocol.io.packages import child_environment
 from protocol.io.processes import PipedChild, kill_group
 
-__tracebackhide__ = is_expected
+__tracebackhide__ = is_lab_error
 
 HVLAB = (sys.executable, "-m", "lab")
 BATCH = (*HVLAB, "batch", "--json")
@@ -39,6 +44,9 @@ FAILURE_CODES = frozenset(
     )
 )
 """The error codes of operations that were accepted, and did not end as requested."""
+
+warning_handlers: list[Callable[[str], None]] = []
+"""Each is called with the text of each warning that a command prints."""
 
 
 class Command:
@@ -211,5 +219,6 @@ def _send_command(process: PipedChild, command: str) -> tuple[int, Any]:
                 raise Inconclusive(f"{problem}: the command may have taken effect") from None
             last_output = line.strip() or last_output  # a warning, or the last line of a traceback
             if line.startswith(WARNING_PREFIX):
-                warn(WARNING, last_output.removeprefix(WARNING_PREFIX))
+                for handle in warning_handlers:
+                    handle(last_output.removeprefix(WARNING_PREFIX))
     raise Inconclusive(f"hvlab exited without a reply: {last_output}")

@@ -5,11 +5,11 @@ import json
 import subprocess
 from pathlib import Path
 
-from hvlab.errors import Refused, is_expected
+from protocol.client.errors import Refused, is_lab_error
 from protocol.client.io.site import Site
 from protocol.io.packages import child_environment
 
-__tracebackhide__ = is_expected
+__tracebackhide__ = is_lab_error
 
 
 def convert_image(path: str, site: Site) -> str:

@@ -1,22 +1,35 @@
-"""A minimal HTTP client on h11 that maps each kind of failure to a CLI error."""
+"""A minimal HTTP client on h11 that maps each kind of failure to an error of `errors`."""
 
-import abc
 import asyncio
 import base64
 import contextlib
+import functools
 import json
 import os
 import ssl
 from collections.abc import AsyncIterator, Callable
 from contextvars import ContextVar
+from pathlib import Path
 from typing import Any
 from urllib.parse import SplitResult, unquote, urlencode, urlsplit
 
 import h11
 
-from hvlab._version import VERSION
-from hvlab.io import timeouts
-from protocol.client.errors import CliError, Inconclusive, NoApi, RequestRefused, TlsFailed
+from protocol.client.errors import (
+    CliError,
+    Inconclusive,
+    LabError,
+    RequestRefused,
+    TlsFailed,
+    Unreachable,
+    UsageError,
+    error_for_response,
+)
+from protocol.client.io.token import configured_token
+from protocol.error_codes import ErrorCode
+from protocol.io import timeouts
+from protocol.io.tls import CA_VARIABLE, client_context, explain_handshake, repeat_handshake
+from protocol.version import VERSION, describe_other_release
 
 CONNECT_TIMEOUT_S, CLOSE_TIMEOUT_S = 15.0, 1.0
 
@@ -24,10 +37,14 @@ RESPONSE_TIMEOUT_S = 75.0
 """Longer than the 60 s after which the coordinator itself reports an unknown outcome."""
 
 JOBS_PATH = "/api/v1/jobs"
+SUMMARY_PATH = "/api/v1/status/summary"
 TIMED_OUT = "timed out"
 CHUNK_BYTES = 64 * 1024
-TOKEN_REFUSALS = ("token-required", "invalid-token")
+TOKEN_REFUSALS = (ErrorCode.TOKEN_REQUIRED, ErrorCode.INVALID_TOKEN)
 PORTS = {"http": 80, "https": 443}
+
+PROXY_FAILURES = (500, 502, 503, 504)
+"""A proxy may answer with one of these after the coordinator has applied the request."""
 
 RELEASE_HEADER = "hvlab-release"
 ACCEPTS_ANY_RELEASE = ContextVar("accepts_any_release", default=False)
@@ -44,15 +61,15 @@ def lost_response(reason: str) -> Inconclusive:
     )
 
 
-class Transport(abc.ABC):
-    """Sends single requests.
+class Transport:
+    """Sends single requests, and caches the TLS context between them."""
 
-    The commands and the public package each supply credentials and read responses. Their errors
-    differ, and the public package may not import the helpers in `protocol`.
-    """
+    def __init__(self) -> None:
+        self.found_token = ""
+        """The token of the user's own Compose lab, once that has asked for one."""
 
-    found_token = ""
-    """The token of the user's own Compose lab, once that has asked for one."""
+        self._checked_bases: set[str] = set()
+        """The APIs that have answered a read, and so are not of 0.9.0 or earlier."""
 
     async def find_token(self, base: str, error: CliError) -> bool:
         """Return whether a request that `base` refused with `error` is worth sending again.
@@ -81,6 +98,8 @@ class Transport(abc.ABC):
         Otherwise raises a CliError; it is Inconclusive if the request may have taken effect.
         Nothing is sent before `on_connected` is called.
         """
+        if method != "GET":
+            await self._check_release_before_write(base)
         headers = self._token_header() | (
             {} if body is None else {"Content-Type": "application/json"}
         )
@@ -94,11 +113,23 @@ class Transport(abc.ABC):
             except (OSError, h11.RemoteProtocolError) as exc:
                 reason = str(exc) or TIMED_OUT
                 if method == "GET":  # a GET changes nothing
-                    raise NoApi(
+                    raise Unreachable(
                         f"lost the connection to the API at {redact(base)}: {reason}"
                     ) from exc
                 raise lost_response(reason) from exc
+        if not ACCEPTS_ANY_RELEASE.get():
+            self._checked_bases.add(base)
         return self._parse_response(base, method, status, answer)
+
+    async def _check_release_before_write(self, base: str) -> None:
+        """An API up to 0.9.0 would carry out the write, and show its release only afterwards."""
+        if base in self._checked_bases or ACCEPTS_ANY_RELEASE.get():
+            return
+        try:
+            await self.request(base, "GET", SUMMARY_PATH, None, None)
+        except LabError:
+            if base not in self._checked_bases:  # otherwise the write gets an answer of its own
+                raise
 
     @contextlib.asynccontextmanager
     async def _response_timeout(self, base: str, is_write: bool) -> AsyncIterator[None]:
@@ -142,7 +173,7 @@ class Transport(abc.ABC):
         except OSError as exc:
             number = exc.errno or 0  # negative for name resolution errors
             reason = os.strerror(number) if number > 0 else exc.strerror or str(exc) or TIMED_OUT
-            raise NoApi(f"cannot reach the API at {redact(base)}: {reason}") from exc
+            raise Unreachable(f"cannot reach the API at {redact(base)}: {reason}") from exc
         try:
             yield Exchange(url, reader, writer, idle_timeout_s)
         except asyncio.CancelledError:
@@ -151,20 +182,49 @@ class Transport(abc.ABC):
         finally:
             await _close(writer)
 
-    @property
-    @abc.abstractmethod
-    def _tls_context(self) -> ssl.SSLContext: ...
+    @functools.cached_property
+    def _tls_context(self) -> ssl.SSLContext:
+        ca_file = os.environ.get(CA_VARIABLE, "").strip()
+        try:
+            return client_context(Path(ca_file).expanduser() if ca_file else None)
+        except ValueError as exc:
+            raise UsageError(f"{CA_VARIABLE}: {exc}") from None
 
-    @abc.abstractmethod
     async def _explain_handshake(self, error: ssl.SSLError, host: str, port: int) -> str:
-        """Return the cause and the remedy, and tell the server if its certificate was refused."""
+        if isinstance(error, ssl.SSLCertVerificationError):
+            await asyncio.to_thread(repeat_handshake, self._tls_context, host, port)
+        return explain_handshake(error, CA_VARIABLE)
 
-    @abc.abstractmethod
-    def _token_header(self) -> dict[str, str]: ...
+    def token(self) -> str:
+        try:
+            return self.found_token or configured_token(os.environ)
+        except ValueError as exc:
+            raise UsageError(str(exc)) from None
 
-    @abc.abstractmethod
+    def _token_header(self) -> dict[str, str]:
+        """Return the Authorization header. Credentials in the URL override it."""
+        token = self.token()
+        return {"Authorization": f"Bearer {token}"} if token else {}
+
     def _parse_response(self, base: str, method: str, status: int, content: bytes) -> Any:
-        """Return the body of a successful response. Otherwise raises a CliError."""
+        may_be_applied = method != "GET" and (status < 300 or status in PROXY_FAILURES)
+        try:
+            body: Any = json.loads(content) if content else {}
+        except ValueError as exc:
+            if may_be_applied:
+                raise lost_response(f"status {status} from {redact(base)}") from exc
+            raise Unreachable(f"the server at {redact(base)} is not an hvlab API") from exc
+        if status < 400:
+            return body
+        match body:
+            case {"error": {"code": str(code), "message": str(message)}}:
+                raise error_for_response(status, code, message, dict(body))
+            case _ if may_be_applied:
+                raise lost_response(f"status {status} from {redact(base)}")
+            case _:
+                raise Unreachable(
+                    f"the server at {redact(base)} is not an hvlab API (status {status})"
+                )
 
 
 class Exchange:
@@ -206,12 +266,9 @@ class Exchange:
         """Refuse an API up to 0.9.0. A later one refuses this client itself."""
         headers = list(response.headers)
         if _POLICY_HEADER in headers and RELEASE_HEADER.encode() not in dict(headers):
-            message = (
-                f"the API at {redact(self._url.geturl())} runs hvlab 0.9.0 or earlier, but this is "
-                f"hvlab {VERSION}: stop the cluster, install one release on every machine, and "
-                "start it again"
-            )
-            raise RequestRefused(409, "other-release", message, {})
+            reason = describe_other_release(None, "this client")
+            message = f"the API at {redact(self._url.geturl())} is refused, because {reason}"
+            raise RequestRefused(409, ErrorCode.OTHER_RELEASE, message, {})
 
     async def chunks(self) -> AsyncIterator[bytes]:
         """Yield the response body as it arrives."""
@@ -262,9 +319,11 @@ def redact(base: str) -> str:
 
 
 def _parse_url(base: str) -> SplitResult:
-    """Parse the URL. Raises NoApi if it is invalid."""
+    """Parse the URL. Raises Unreachable if it is invalid."""
     with contextlib.suppress(ValueError):
         url = urlsplit(base)
         if url.scheme in PORTS and url.hostname and url.port != 0:
             return url
-    raise NoApi(f"invalid URL {redact(base)!r}: expected a value such as http://127.0.0.1:8480")
+    raise Unreachable(
+        f"invalid URL {redact(base)!r}: expected a value such as http://127.0.0.1:8480"
+    )

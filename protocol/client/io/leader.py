@@ -9,9 +9,9 @@ import math
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any, TypeVar
 
-from hvlab.io import timeouts
-from protocol.client.errors import CliError, NoApi
+from protocol.client.errors import CliError, Unreachable
 from protocol.client.io.http import redact
+from protocol.io import timeouts
 
 Result = TypeVar("Result")
 Status = Mapping[str, Any]
@@ -24,7 +24,7 @@ RECHECK_INTERVAL_S = 1.0
 """A former leader still answers reads, but with less than the new one knows."""
 
 
-class Replaced(NoApi):
+class Replaced(Unreachable):
     """The wait for a coordinator was given up, because it no longer leads."""
 
 

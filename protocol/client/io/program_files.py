@@ -8,13 +8,10 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import TypedDict
 
-from hvlab.errors import Refused, is_expected
+from protocol.client.errors import Refused, is_lab_error
+from protocol.program_files import COMPRESSED_BYTES_MAX, CONTENT_BYTES_MAX
 
-__tracebackhide__ = is_expected
-
-CONTENT_BYTES_MAX = 1 << 20
-COMPRESSED_BYTES_MAX = 32 << 10
-"""The coordinator's limits. Far beyond them, it could only say that the request is too long."""
+__tracebackhide__ = is_lab_error
 
 Source = str | os.PathLike[str] | bytes
 

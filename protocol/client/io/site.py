@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Any
 from urllib.parse import urlsplit
 
-from hvlab.errors import Refused
+from protocol.client.errors import Refused
 from protocol.client.io.batch import Command
 from protocol.io.packages import child_environment
 

@@ -1,13 +1,12 @@
 """The API token that the environment gives a client."""
 
-import re
 from collections.abc import Mapping
 from pathlib import Path
 
-TOKEN_VARIABLE = "HVLAB_TOKEN"
-FILE_VARIABLE = "HVLAB_TOKEN_FILE"
-TOKEN_CHARS_MAX = 1024
-FILE_CHARS_MAX = 64 * 1024
+from protocol.io.text_file import read_text_file
+from protocol.tokens import TOKEN_FILE_VARIABLE, TOKEN_VARIABLE, parse_token
+
+FILE_BYTES_MAX = 64 * 1024
 
 
 def configured_token(environ: Mapping[str, str]) -> str:
@@ -15,20 +14,13 @@ def configured_token(environ: Mapping[str, str]) -> str:
 
     Raises ValueError, which never quotes the token.
     """
-    source = TOKEN_VARIABLE
-    token = environ.get(TOKEN_VARIABLE, "").strip()
-    if not token and environ.get(FILE_VARIABLE):
-        source = environ[FILE_VARIABLE]
-        try:
-            with Path(source).open(encoding="utf-8-sig", errors="replace") as file:
-                token = file.read(FILE_CHARS_MAX).strip()
-        except OSError as exc:
-            raise ValueError(
-                f"cannot read the token file {source} ({exc.strerror}): correct {FILE_VARIABLE}"
-            ) from None
-    if len(token) > TOKEN_CHARS_MAX or not re.fullmatch("[!-~]*", token):
+    token = parse_token(environ.get(TOKEN_VARIABLE, ""), TOKEN_VARIABLE)
+    path = environ.get(TOKEN_FILE_VARIABLE)
+    if token or not path:
+        return token
+    try:
+        return parse_token(read_text_file(Path(path), FILE_BYTES_MAX), path)
+    except OSError as exc:
         raise ValueError(
-            f"invalid token in {source}: expected at most {TOKEN_CHARS_MAX} printable ASCII "
-            "characters without spaces"
-        )
-    return token
+            f"cannot read the token file {path} ({exc.strerror}): correct {TOKEN_FILE_VARIABLE}"
+        ) from None

@@ -21,7 +21,7 @@ program = typer.Typer()
 program.callback()(lambda: None)
 program.command("write")(lambda: print("x" * {SIZE_BYTES}, file=getattr(sys, stream)))
 signal.signal(signal.SIGUSR1, lambda *_: None)
-runner.main(lambda _: program, runner.LiveRunner(), ())
+runner.main(lambda _: program, runner.LiveRunner())
 """
 
 

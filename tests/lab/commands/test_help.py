@@ -7,7 +7,6 @@ from typer.testing import CliRunner
 
 import hvlab
 from cli.app import SUBJECTS
-from hvlab._version import VERSION as CLIENT_VERSION
 from lab.commands.program import program
 from lab.manual.command_reference import walk
 from protocol.io.packages import ROOT
@@ -22,7 +21,6 @@ def test_version_is_that_of_the_package(flag):
 
     assert (shown.exit_code, shown.stdout) == (0, f"hvlab {version}\n")
     assert hvlab.__version__ == version
-    assert version == CLIENT_VERSION
 
 
 def test_help_lists_every_command_under_a_subject():

@@ -6,10 +6,8 @@ import json
 import pytest
 import rich.console
 
-from cli.errors import CliError
 from cli.io.runner import LiveRunner, invoke
 from lab.commands.program import program
-from lab.common.errors import LabError
 from tests.cli.fake_api import FakeApi, serving
 from tests.cli.invocation import PROGRAM  # noqa: F401 - opens the pipe that all event loops share
 
@@ -43,7 +41,7 @@ def test_error_has_the_docker_command(args, expected, tmp_path, monkeypatch):
         monkeypatch.setenv("HVLAB_COMPOSE_PROJECT", "lab")
         runner = LiveRunner(out=rich.console.Console(file=out))
 
-        code = invoke(program, [*args.split(), "--json"], runner, (CliError, LabError))
+        code = invoke(program, [*args.split(), "--json"], runner)
 
     error = json.loads(out.getvalue())["error"]
     assert (code, error["code"]) == (1, "needs-engine")
@@ -57,7 +55,7 @@ def test_guest_access_from_another_container_names_the_console(
     monkeypatch.setenv("HVLAB_HOME", str(tmp_path))
     monkeypatch.setenv("HVLAB_COMPOSE_PROJECT", "lab")
 
-    code = invoke(program, ["vm", command, "web01"], LiveRunner(), (CliError, LabError))
+    code = invoke(program, ["vm", command, "web01"], LiveRunner())
 
     assert code == 1
     assert "docker compose -p lab exec console hvlab" in " ".join(capsys.readouterr().err.split())

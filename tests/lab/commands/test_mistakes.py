@@ -9,14 +9,13 @@ import typer.main
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from cli.errors import EXIT_OK, EXIT_USAGE, CliError, NoApi
+from cli.errors import EXIT_OK, EXIT_USAGE, Unreachable
 from cli.io.runner import LiveRunner, invoke
 from cli.mistakes.calls import find_call, is_malformed, placeholders
 from cli.mistakes.corrections import corrections
 from cli.mistakes.doubts import doubts
 from cli.mistakes.help_words import respell_help
 from lab.commands.program import program
-from lab.common.errors import LabError
 from lab.manual.command_reference import walk
 from protocol.io.packages import ROOT
 from tests.cli.fake_api import FakeApi, serving
@@ -38,11 +37,11 @@ def hvlab(capsys, monkeypatch, tmp_path):
     monkeypatch.delenv("HVLAB_API", raising=False)
 
     def find_api(name):
-        raise NoApi("the command ran")
+        raise Unreachable("the command ran")
 
     def run(line):
         runner = LiveRunner(find_api, lab_names=lambda: ["sample"])
-        code = invoke(program, shlex.split(line), runner, (CliError, LabError))
+        code = invoke(program, shlex.split(line), runner)
         return code, "".join(capsys.readouterr())
 
     return run

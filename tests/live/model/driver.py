@@ -13,7 +13,7 @@ from pathlib import Path
 from random import Random
 from typing import ClassVar
 
-from cli.errors import EXIT_INCONCLUSIVE, CliError, NoApi
+from cli.errors import EXIT_INCONCLUSIVE, CliError, Unreachable
 from cli.io.client import Client
 from cli.paths import path
 from lab.common.polling import Poll
@@ -314,7 +314,7 @@ class Lab:
     async def fetch(self) -> Lists:
         """Return the lists as they are now, or as soon as a coordinator answers."""
         async for _ in Poll(SETTLE_TIMEOUT_S, POLL_INTERVAL_S):
-            with contextlib.suppress(NoApi):
+            with contextlib.suppress(Unreachable):
                 return await Lists.fetch(self._api)
         return await Lists.fetch(self._api)
 

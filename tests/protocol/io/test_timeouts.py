@@ -4,13 +4,7 @@ import asyncio
 
 import pytest
 
-import hvlab.io.timeouts
 from protocol.io import timeouts
-
-
-@pytest.fixture(params=[timeouts.timeout, hvlab.io.timeouts.timeout], ids=["protocol", "hvlab"])
-def timeout(request):
-    return request.param
 
 
 async def outcome_of_waiting(limit):
@@ -33,15 +27,15 @@ async def in_clean_up(work):
     return await asyncio.create_task(cancel_and_work())
 
 
-async def test_timeout_expires_during_clean_up(timeout):
-    assert await in_clean_up(lambda: outcome_of_waiting(timeout(0))) is TimeoutError
+async def test_timeout_expires_during_clean_up():
+    assert await in_clean_up(lambda: outcome_of_waiting(timeouts.timeout(0))) is TimeoutError
 
 
 async def test_deadline_expires_during_clean_up():
     assert await in_clean_up(lambda: outcome_of_waiting(timeouts.timeout_at(0))) is TimeoutError
 
 
-async def test_timeout_expires_after_a_failed_task_group(timeout):
+async def test_timeout_expires_after_a_failed_task_group():
     async def fail():
         raise OSError
 
@@ -49,15 +43,15 @@ async def test_timeout_expires_after_a_failed_task_group(timeout):
         with pytest.raises(ExceptionGroup):
             async with asyncio.TaskGroup() as group:
                 group.create_task(fail())
-        return await outcome_of_waiting(timeout(0))
+        return await outcome_of_waiting(timeouts.timeout(0))
 
     assert await asyncio.create_task(wait_after_failure()) is TimeoutError
 
 
 @pytest.mark.parametrize("delay_s", [0, 60], ids=["expired", "not-expired"])
-async def test_second_cancellation_is_not_taken_for_a_timeout(timeout, delay_s):
+async def test_second_cancellation_is_not_taken_for_a_timeout(delay_s):
     def cancel_again_and_wait():
         asyncio.get_running_loop().call_soon(asyncio.current_task().cancel)
-        return outcome_of_waiting(timeout(delay_s))
+        return outcome_of_waiting(timeouts.timeout(delay_s))
 
     assert await in_clean_up(cancel_again_and_wait) is asyncio.CancelledError

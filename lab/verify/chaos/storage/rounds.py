@@ -109,7 +109,7 @@ class StoragePlan(RunPlan):
             await runner.run(Replay(self.schedule), partial(self._count_round, runner))
             try:
                 findings = await _check_disks(monitor)
-            except (CliError, LabError) as error:
+            except LabError as error:
                 findings = Findings((), (f"the disks were not checked: {error}",))
         self._acknowledged = sum(monitor.acknowledged.values())
         self._stuck = judged.stuck

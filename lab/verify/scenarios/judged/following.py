@@ -13,7 +13,7 @@ from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 
-from cli.errors import CliError, Inconclusive, NoApi, RequestRefused
+from cli.errors import Inconclusive, RequestRefused, Unreachable
 from coordinator.migration.migrate_request import MigrateVm
 from coordinator.requests import Request
 from lab.common.errors import LabError
@@ -84,7 +84,7 @@ class FollowingPlan(RunPlan):
             self._end = await _Follower(self._reference, runner).run(self._checkpoints)
         except (TriggerMissed, Inconclusive):
             raise
-        except (LabError, CliError) as error:
+        except LabError as error:
             runner.judged.failures.append(str(error))
 
     async def history(self, runner: ScheduleRunner) -> History:
@@ -178,7 +178,7 @@ class _Follower:
         async def probe() -> bool | None:
             if self.repeats.are_done(before):
                 return True
-            with contextlib.suppress(NoApi):  # no leader at the moment
+            with contextlib.suppress(Unreachable):  # no leader at the moment
                 for line in self.repeats.due(await self.observer.observe()):
                     await self._execute_all([line])
             return None

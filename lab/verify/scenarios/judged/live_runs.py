@@ -142,7 +142,7 @@ async def run_plan(plan: RunPlan, topology: Topology, env: LiveEnvironment) -> C
         try:
             cluster = await stack.enter_async_context(lab)
             layout = await fetch_layout(cluster)
-        except (LabError, CliError) as error:
+        except LabError as error:
             if not (reason := explain_slow_start(error, read_overload())):
                 raise
             return replace(result, inconclusive_reason=reason)
@@ -175,7 +175,7 @@ async def run_plan(plan: RunPlan, topology: Topology, env: LiveEnvironment) -> C
     return replace(result, schedule=plan.schedule.with_lines(runner.schedule).text())
 
 
-def explain_slow_start(error: LabError | CliError, overload: str) -> str:
+def explain_slow_start(error: LabError, overload: str) -> str:
     """Return why a failed start says nothing about the cluster, or "" if it is a real error."""
     if overload and error.exit_code != EXIT_USAGE and not isinstance(error, Interrupted):
         return f"the lab did not start, but the machine was overloaded ({overload}): {error}"

@@ -146,7 +146,7 @@ class ScheduleRunner:
 
     async def add_clients(self) -> None:
         """Start a client for each running service that has none. One without it is not checked."""
-        with contextlib.suppress(CliError, LabError, TimeoutError):
+        with contextlib.suppress(LabError, TimeoutError):
             async with timeouts.timeout(REQUEST_TIMEOUT_S):
                 online = [vm for vm in await self.cluster.api.vms() if vm["state"] == "Online"]
             await self.clients.add(
@@ -215,6 +215,8 @@ class ScheduleRunner:
             await self.execute_fault(tokens)
         except Inconclusive as error:
             self.judged.inconclusive.append(f"{' '.join(tokens)}: {error}")
+        except CliError:  # a failure of the API is no reason to skip a fault
+            raise
         except LabError as error:
             self.judged.activities.ineffective[number] = str(error)
             self.note(f"         {' '.join(tokens)} was skipped: {error}")

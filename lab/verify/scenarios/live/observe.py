@@ -9,7 +9,7 @@ from collections.abc import Callable
 from typing import Any
 
 from agent.vm.qemu.integration import LINE_BYTES_MAX, IntegrationMonitor
-from cli.errors import NoApi
+from cli.errors import Unreachable
 from cli.io.client import Client
 from lab.common.errors import LabError
 from lab.common.polling import Poll
@@ -77,7 +77,7 @@ class LabObserver:
             status, vms = await api.get("/status"), await api.vms()
             attempts, nodes = await api.attempts(), await api.nodes()
             quorum = await api.get("/quorum")
-        except NoApi:
+        except Unreachable:
             return None, ""
         view = status["view"]
         if view is None:

@@ -4,7 +4,7 @@ import contextlib
 from collections.abc import AsyncIterator
 
 from agent.migration.source import commit_request_log_text
-from cli.errors import NoApi
+from cli.errors import Unreachable
 from lab.common.errors import LabError
 from lab.common.polling import until
 from lab.deploy.cluster import Cluster
@@ -62,7 +62,7 @@ class TriggerWaiter:
         async def probe() -> bool | None:
             try:
                 observation = await self._observer.observe()
-            except NoApi:
+            except Unreachable:
                 return None  # no leader at the moment
             if all(evaluate(condition, observation) for condition in trigger.conditions):
                 return True

@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from cli.io.client import Client
-from protocol.client.errors import Inconclusive, NoApi, RequestRefused
+from protocol.client.errors import Inconclusive, RequestRefused, Unreachable
 from protocol.client.io.api_client import ApiClient
 from tests.support.virtual_time import advance
 
@@ -48,7 +48,7 @@ class Coordinators:
         loss = self.loss if url == "c1" else None
         if loss in ("killed", "off"):
             await advance(15 if loss == "off" else 0)
-            raise NoApi("cannot connect")
+            raise Unreachable("cannot connect")
         on_connected()
         leader = self.leader_known_to(url)
         if method != "GET" and (leader == url or loss == "frozen"):

@@ -1,0 +1,80 @@
+"""The list of the names that `hvlab._shared` supplies."""
+
+from protocol.client.calls import Call
+from protocol.client.errors import (
+    Failed,
+    Inconclusive,
+    LabError,
+    LeaderWithoutTls,
+    Refused,
+    ServerError,
+    Unreachable,
+)
+from protocol.client.gaps import Gap
+from protocol.client.io.api_client import RETRY_TIMEOUT_S, ApiClient
+from protocol.client.io.batch import (
+    BATCH,
+    ERRORS,
+    HVLAB,
+    Command,
+    CommandPool,
+    in_thread,
+    warning_handlers,
+)
+from protocol.client.io.calls import read_calls
+from protocol.client.io.container_images import convert_image
+from protocol.client.io.http import Transport
+from protocol.client.io.journal import JournalReader
+from protocol.client.io.program_files import pack_files
+from protocol.client.io.site import Site, find_site
+from protocol.error_codes import ErrorCode
+from protocol.event_ids import EventId
+from protocol.failure_causes import PROGRAM_EXITED
+from protocol.guest_ports import SERVICES
+from protocol.io import timeouts
+from protocol.io.owner_gate import REFUSAL_TAG
+from protocol.io.packages import ACCELERATOR_VARIABLE, child_environment
+from protocol.io.processes import PipedChild, kill_group, start_child
+from protocol.version import VERSION
+from protocol.vm_switch import guest_address
+
+__all__ = [
+    "ACCELERATOR_VARIABLE",
+    "BATCH",
+    "ERRORS",
+    "HVLAB",
+    "PROGRAM_EXITED",
+    "REFUSAL_TAG",
+    "RETRY_TIMEOUT_S",
+    "SERVICES",
+    "VERSION",
+    "ApiClient",
+    "Call",
+    "Command",
+    "CommandPool",
+    "ErrorCode",
+    "EventId",
+    "Failed",
+    "Gap",
+    "Inconclusive",
+    "JournalReader",
+    "LabError",
+    "LeaderWithoutTls",
+    "PipedChild",
+    "Refused",
+    "ServerError",
+    "Site",
+    "Transport",
+    "Unreachable",
+    "child_environment",
+    "convert_image",
+    "find_site",
+    "guest_address",
+    "in_thread",
+    "kill_group",
+    "pack_files",
+    "read_calls",
+    "start_child",
+    "timeouts",
+    "warning_handlers",
+]
