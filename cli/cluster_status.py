@@ -14,7 +14,7 @@ async def get_summary(api: Api) -> Data:
 async def get_readable_status(api: Api) -> Data:
     """Return the whole status of a small cluster, and the summary of a large one."""
     status = await get_summary(api)
-    if is_summary(status) and _is_small(status):
+    if _is_small(status):
         status = await api.get("/status")
     return status
 

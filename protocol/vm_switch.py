@@ -17,7 +17,7 @@ from protocol.vm_settings.adapters import NO_VLAN, Vlan
 
 PAYLOAD_BYTES_MAX = 0xFFFF
 CONTROL_SOCKET = "vm-switch.control.sock"
-"""It is beside the consoles' socket. The switches of releases up to 0.7.0 have none."""
+"""It is beside the consoles' socket."""
 
 GUEST_REQUESTS = "guest-requests.json"
 """Also beside that socket. See `agent/vm/qemu/requests.py`."""

@@ -11,7 +11,7 @@ Row = Mapping[str, Any]
 
 
 def _links(network: Row) -> NetworkLinks:
-    links: NetworkLinks = from_plain(NetworkLinks, network.get("links") or {})
+    links: NetworkLinks = from_plain(NetworkLinks, network["links"] or {})
     return links
 
 
@@ -25,7 +25,7 @@ def describe_link(network: Row, node: str = "") -> str:
 
 def stated_rate(network: Row, node: str) -> int:
     """Return the rate of a node's link in the topology, or 0 if it has none."""
-    return _links(network).of_node(node).rate_bytes_per_s if network.get("links") else 0
+    return _links(network).of_node(node).rate_bytes_per_s if network["links"] else 0
 
 
 def describe_wans(network: Row) -> list[tuple[str, str]]:

@@ -1,6 +1,5 @@
 """Enabling Cluster Shared Volumes, adding disks and volumes, and renaming."""
 
-import asyncio
 from functools import partial
 
 from nicegui import ui
@@ -24,8 +23,6 @@ TERMS = (
     "A blank disk is formatted when it becomes a shared volume.",
 )
 CONTENTS = {"blank": "blank", "ours": "has a volume", "foreign": "has other data"}
-ONLINE_TIMEOUT_S = 30.0
-RETRY_INTERVAL_S = 0.2
 
 
 async def enable_csv(page: Page) -> None:
@@ -79,16 +76,7 @@ async def _share(page: Page, disk: str, force: bool) -> None:
     """Make a disk of the cluster a shared volume, once it is online."""
     if (await _current(page, disk))["volume"]:  # by an earlier try
         return
-    loop = asyncio.get_running_loop()
-    deadline = loop.time() + ONLINE_TIMEOUT_S
-    while True:
-        try:
-            await page.api.post("/volumes", {"disk": disk, "force": force})
-            return
-        except RequestRefused as exc:
-            if exc.code != ErrorCode.DISK_BUSY or loop.time() >= deadline:
-                raise
-        await asyncio.sleep(RETRY_INTERVAL_S)
+    await page.api.post("/volumes", {"disk": disk, "force": force})
 
 
 async def add_storage(page: Page) -> None:

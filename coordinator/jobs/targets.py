@@ -12,7 +12,6 @@ from protocol.messages import (
     MoveReport,
     StorageMirrored,
     StorageMoveEnded,
-    StorageProgress,
     TransferProgress,
     TransferReport,
 )
@@ -64,8 +63,6 @@ def is_confirmed_by(report: TransferReport | MoveReport) -> bool:
     match report:
         case TransferProgress() | StorageMirrored():
             return True
-        case StorageProgress():  # agents up to 0.2.0 lack the field, but check before they copy
-            return report.target_was_free or report.copied_bytes > 0
         case StorageMoveEnded():
             return False
         case _:

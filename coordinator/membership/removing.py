@@ -85,9 +85,12 @@ def check_removable(state: CoreState) -> Declined | None:
     if state.now < state.quiet_until + cache.timing.delay_s:
         message = "The votes have just changed: retry in a few seconds."
         return Declined(ErrorCode.VIEW_PENDING, message, waits_for="the change of membership")
-    if cache.unclosed or state.validating is not None:
-        blocker = "A migration is being cleaned up" if cache.unclosed else "A validation is running"
-        return Declined(ErrorCode.CLUSTER_BUSY, f"{blocker}: retry when it has finished.")
+    if cache.unclosed:
+        message = "A migration is being cleaned up: retry when it has finished."
+        return Declined(ErrorCode.CLUSTER_BUSY, message, waits_for="the clean-up of a migration")
+    if state.validating is not None:
+        message = "A validation is running: retry when it has finished."
+        return Declined(ErrorCode.CLUSTER_BUSY, message, waits_for="the validation")
     return None
 
 

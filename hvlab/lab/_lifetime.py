@@ -21,6 +21,7 @@ from hvlab.io.refusals import RefusalReader
 from hvlab.lab._baseline import (
     Baseline,
     Beginning,
+    Commands,
     find_beginning,
     return_to_baseline,
     take_baseline,
@@ -83,7 +84,8 @@ class Lifetime:
         site = connection.find_site()
         await in_thread(lambda: self.check.conclude(needs_evidence=False))
         try:
-            self._baseline = await take_baseline(connection.run, site, has_real_time=has_real_time)
+            commands = Commands(connection.run, connection.api)
+            self._baseline = await take_baseline(commands, site, has_real_time=has_real_time)
             await self._mark_beginning(self._baseline)
         finally:
             await in_thread(self.check.begin)
@@ -129,7 +131,8 @@ class Lifetime:
         if self._baseline is None:
             await self._withdraw_migrations()
             return
-        await return_to_baseline(connection.run, connection.find_site(), self._baseline)
+        commands = Commands(connection.run, connection.api)
+        await return_to_baseline(commands, connection.find_site(), self._baseline)
         self.migrations.clear()  # the reset has cancelled them, or has waited for them
         self.injected.clear()
         await self._mark_beginning(self._baseline)

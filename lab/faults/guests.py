@@ -90,8 +90,8 @@ class GuestFault(Fault):
         answer = await self._until_applied(revision)
         if answer is not None and not answer.takes_requests:
             raise LabError(
-                f"an earlier release of hvlab has booted {self.victim}, or runs its node: restart "
-                "the lab, shut the VM down, and start it again"
+                f"an earlier release of hvlab has booted {self.victim}: shut the VM down, and "
+                "start it again"
             )
 
     async def _until_applied(self, revision: int) -> Answer | None:

@@ -166,8 +166,8 @@ class DiskReport(Header):
 
     root_problem: RootFolderProblem = RootFolderProblem.NONE
     root_problem_text: str = ""
-    lists_volumes: bool = field(default=False, metadata={"optional": True})
-    """Whether the node understands `ListVolume`."""
+    lists_volumes: bool = False
+    """Whether the node answers `ListVolume`. A simulated node does not."""
 
 
 @dataclass(frozen=True, slots=True)

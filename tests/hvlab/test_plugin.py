@@ -122,7 +122,7 @@ def test_first(): ...
 def test_hvlab_is_not_loaded():
     loaded = {name for name in sys.modules if name.startswith("hvlab.")}
     hooks = {"hvlab.plugin", "hvlab._plugin", "hvlab._plugin.hook_wrapper", "hvlab._plugin.names"}
-    assert loaded == {*hooks, "hvlab._plugin.progress", "hvlab.errors"}
+    assert loaded == {*hooks, "hvlab._plugin.progress"}
 
 def test_names_are_there_once_they_are_used():
     import hvlab

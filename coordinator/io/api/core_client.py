@@ -99,9 +99,7 @@ class CoreClient:
             if not isinstance(response, Accepted):
                 return response
         try:
-            if isinstance(request, DryRun):
-                response = await self._ask_in_time(request)
-            elif isinstance(request, MigrateVm):  # each of its refusals is recorded as an attempt
+            if isinstance(request, MigrateVm):  # each of its refusals is recorded as an attempt
                 if request.storage:
                     await self._ask_when_free(DryRun(request))
                 response = await self._ask_in_time(request)

@@ -277,7 +277,7 @@ def _may_have_child_on(parent_volume: str, volume: str) -> bool:
 def unread_place(state: CoreState, volume: str, other_than: DiskRow | None = None) -> str:
     """Name an unread place that may hold a child of a file on `volume`, and the remedy.
 
-    An agent that cannot list is not waited for. It cannot open differencing disks either.
+    A simulated agent cannot list, and is not waited for. It opens no differencing disk either.
     """
     own_row = queries.by_name(state, volume) if volume else None
     if own_row is not None and not queries.takes_any_vm(own_row):

@@ -110,7 +110,8 @@ def _check_ready(state: CoreState, vm: VmRow) -> Declined | None:
         return Declined(ErrorCode.VM_BUSY, message)
     if held.is_stale:
         message = f"The checkpoints of VM {vm.name} are being read from its files: try again."
-        return Declined(ErrorCode.VM_BUSY, message)
+        waits_for = f"the reading of the checkpoints of {vm.name}"
+        return Declined(ErrorCode.VM_BUSY, message, waits_for=waits_for)
     if held.job is not None and held.job.kind is JobKind.MERGE:  # it gives way to a request
         vm = replace(vm, checkpoints=replace(held, job=None))
     return (

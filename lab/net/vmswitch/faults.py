@@ -24,7 +24,7 @@ class Station:
     address: str
     node: str
     identity: str = ""
-    """Empty if its worker is of a release up to 0.7.0. Then the address has to do."""
+    """Empty until a worker has attached. Then the address has to do."""
 
     def is_vm(self, address: str, identity: str) -> bool:
         return self.address == address and self.identity in ("", identity)

@@ -176,7 +176,7 @@ class WorkerRecorder:
         worker = copy.worker
         spans = worker.control.read_spans(copy.last_span)
         if not spans:
-            return () if copy.ran_s is None else None  # a worker of an older release logs none
+            return () if copy.ran_s is None else None
         copy.last_span = spans[-1].number
         return tuple(
             Span(

@@ -72,16 +72,22 @@ async def test_api_refuses_a_client_of_another_release():
     assert VERSION in error["message"]
 
 
-async def test_client_refuses_an_api_that_states_no_release():
+@pytest.mark.parametrize("method", ["get", "post"])
+async def test_client_refuses_an_api_that_states_no_release_and_changes_nothing(method):
+    methods = []
+
     async def answer(request):
+        methods.append(request.method)
         headers = {name: value for name, value in HEADERS.items() if name != RELEASE_HEADER}
         return web.json_response([], headers=headers)
 
     app = web.Application()
-    app.router.add_get("/api/v1/vms", answer)
+    app.router.add_route("*", "/{path:.*}", answer)
     async with TestServer(app) as server:
         with pytest.raises(RequestRefused, match=f"{UNSTATED_RELEASE}.*{VERSION}.*{UPGRADE_STEPS}"):
-            await Client(str(server.make_url(""))).get("/vms")
+            await getattr(Client(str(server.make_url(""))), method)("/vms")
+
+    assert methods == ["GET"]
 
 
 def test_running_lab_without_a_release_is_refused_except_to_stop_it(tmp_path, monkeypatch):

@@ -62,8 +62,8 @@ async def test_connection_refused_is_a_definite_failure() -> None:
     ("status", "body", "kind", "code"),
     [
         (504, error("timed-out", "No answer."), Inconclusive, "timed-out"),
-        (502, {"proxy": "no backend"}, Inconclusive, ""),
-        (403, {"proxy": "denied"}, Refused, ""),
+        (502, {"proxy": "no backend"}, Inconclusive, "inconclusive"),
+        (403, {"proxy": "denied"}, Unreachable, "no-api"),
     ],
 )
 async def test_failed_write_keeps_its_code_and_is_not_retried(status, body, kind, code) -> None:
@@ -71,7 +71,7 @@ async def test_failed_write_keeps_its_code_and_is_not_retried(status, body, kind
         fake.answers["POST /vms"] = [(status, body)]  # a proxy may answer anything
 
         with pytest.raises(kind) as failure:
-            await Api([fake.url]).post("/vms", {"name": "sql01"})
+            await Api([fake.url], timeout_s=0).post("/vms", {"name": "sql01"})
 
         assert failure.value.code == code
         assert len(fake.bodies("POST /vms")) == 1

@@ -7,7 +7,7 @@ import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 
-from hvlab.io.api import _tls_context as package_context
+from protocol.client.io.http import Transport
 from protocol.io.tls import client_context, explain_handshake, server_context
 from tests.support.tls_files import HOST, PrivateCa, private_file
 
@@ -44,7 +44,7 @@ def test_a_ca_file_is_read_however_it_was_saved(ca, variant, monkeypatch):
     server = server_context(*ca.issue("host"))
 
     assert handshake(client_context(ca.file), server) == "TLSv1.3"
-    assert handshake(package_context(), server) == "TLSv1.3"
+    assert handshake(Transport()._tls_context, server) == "TLSv1.3"
 
 
 @pytest.mark.parametrize(
@@ -80,7 +80,7 @@ def test_a_ca_without_a_key_usage_is_trusted_in_every_python(ca, monkeypatch):
     server = server_context(*ca.issue("host"))
 
     assert handshake(client_context(ca.file), server) == "TLSv1.3"
-    assert handshake(package_context(), server) == "TLSv1.3"
+    assert handshake(Transport()._tls_context, server) == "TLSv1.3"
 
 
 def test_a_new_certificate_is_accepted_by_a_clock_that_lags_by_hours(ca):

@@ -9,7 +9,6 @@ sealed class DiskFiles : DriveFilter
 {
     const int SharingViolation = unchecked((int)0x80070020), DiskFull = unchecked((int)0x80070070), NotSupported = unchecked((int)0x80070032);
     const int NotReady = unchecked((int)0x80070015);
-    const int RemovalTimeoutMs = 15_000, RetryIntervalMs = 250;
 
     static readonly string[] InUseCodes = ["vm-on", "vm-saved", "vm-busy", "vhd-busy", "vhd-mounted", "disk-has-checkpoints", "vhd-has-children", "dependents-unknown"];
 
@@ -189,21 +188,17 @@ sealed class DiskFiles : DriveFilter
 
     static JsonNode Post(string path, FormattableString route, object body)
     {
-        for (var waitedMs = 0; ; waitedMs += RetryIntervalMs)
+        try
         {
-            try
-            {
-                return Api.Session.Post(route, body);
-            }
-            catch (HvlabException error) when (error.Code == "files-remain" && waitedMs < RemovalTimeoutMs) { Thread.Sleep(RetryIntervalMs); }
-            catch (HvlabException error)
-            {
-                if (error.Code == "local-storage") Gaps.Record(GapKind.Missing, "A disk between local storage", error.Message);
-                throw InUseCodes.Contains(error.Code) ? InUse(path, error.Message)
-                    : error.Code == "no-space" ? new IOException($"There is not enough space on the disk. {error.Message}", DiskFull)
-                    : IsOutage(error) ? Outage(error)
-                    : Unsupported(error.Message);
-            }
+            return Api.Session.Post(route, body);
+        }
+        catch (HvlabException error)
+        {
+            if (error.Code == "local-storage") Gaps.Record(GapKind.Missing, "A disk between local storage", error.Message);
+            throw InUseCodes.Contains(error.Code) ? InUse(path, error.Message)
+                : error.Code == "no-space" ? new IOException($"There is not enough space on the disk. {error.Message}", DiskFull)
+                : IsOutage(error) ? Outage(error)
+                : Unsupported(error.Message);
         }
     }
 

@@ -112,24 +112,19 @@ public abstract class RemoveClusterBody : ScopedCmdlet
     {
         try
         {
-            try
-            {
-                Api.Delete($"/cluster");
-                return true;
-            }
-            catch (HvlabException error) when (mayRetry && error.Code == "witness-remains")
-            {
-                CheckVolumes();
-                Api.Put($"/quorum", new { mode = "NodeMajority" });
-            }
-            catch (HvlabException error) when (mayRetry && error.Code == "disks-remain")
-            {
-                CheckVolumes();
-                ReleaseDisks();
-            }
+            Api.Delete($"/cluster");
+            return true;
         }
-        catch (HvlabException error) when (
-            mayRetry && error.Code is "view-pending" or "cluster-busy" or "disk-busy" or "files-remain") { }
+        catch (HvlabException error) when (mayRetry && error.Code == "witness-remains")
+        {
+            CheckVolumes();
+            Api.Put($"/quorum", new { mode = "NodeMajority" });
+        }
+        catch (HvlabException error) when (mayRetry && error.Code == "disks-remain")
+        {
+            CheckVolumes();
+            ReleaseDisks();
+        }
         return false;
     }
 

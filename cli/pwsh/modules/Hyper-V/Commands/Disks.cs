@@ -23,8 +23,8 @@ public abstract class NewVHDBody : ComputerCmdlet
             var parentPath = ParentPath;
             var size = parentPath != null && SizeBytes == 0 ? null : (ulong?)SizeBytes;
             var kind = parentPath != null ? null : Fixed ? "fixed" : "dynamic";
-            JsonNode Create(Operation operation, string parent) => operation.PostWhenFree(computer.Cluster, $"/vhds", new { path, parent, size, kind });
-            Run(path, operation => new VirtualHardDisk(computer, Paths.WithVhd(computer, parentPath, parent => Create(operation, parent)), false), isOutput: true);
+            JsonNode Create(string parent) => computer.Cluster.Post($"/vhds", new { path, parent, size, kind });
+            Run(path, operation => new VirtualHardDisk(computer, Paths.WithVhd(computer, parentPath, Create), false), isOutput: true);
         }));
     }
 }
@@ -163,7 +163,7 @@ public abstract class ConvertVHDBody : VHDCmdlet
     {
         if (DeleteSource) computer.Cluster.Check("DELETE", $"/vhds?path={path}");
         // Where checkpoints have files of their own, a disk's path no longer stands for its present state.
-        var copy = operation.PostWhenFree(computer.Cluster, $"/vhds/convert", new { path, to, kind, @base = computer.Cluster.Supports("checkpoint_files") });
+        var copy = computer.Cluster.Post($"/vhds/convert", new { path, to, kind, @base = computer.Cluster.Supports("checkpoint_files") });
         if (DeleteSource) computer.Cluster.Delete($"/vhds?path={path}");
         return copy;
     }

@@ -97,11 +97,11 @@ public abstract class NewVMBody : ComputerCmdlet
         if (newVhd != null)
         {
             WindowsRefusals.CheckNewDisk(vhd, NewVHDSizeBytes);
-            operation.WhenFree(() => api.Check("POST", $"/vms", newVM));
-            operation.WhenFree(() => api.Check("POST", $"/vhds", newVhd));
+            api.Check("POST", $"/vms", newVM);
+            api.Check("POST", $"/vhds", newVhd);
         }
         var mark = Changes.Mark;
-        var vm = Inventory.Of(api).Update(operation.PostWhenFree(api, $"/vms", newVM));
+        var vm = Inventory.Of(api).Update(api.Post($"/vms", newVM));
         var hasCreatedVhd = false;
         try
         {

@@ -30,7 +30,7 @@ public abstract class MoveCmdlet : VMOperationCmdlet
         if (volume == vm.Row.Str("home"))
             Gaps.Record(GapKind.Missing, "Move-VMStorage", "hvlab cannot move a VM's files within their volume.");
         var disk_paths = DiskPaths(vm, node, volume, destination);
-        var number = operation.PostWhenFree(vm.Api, $"/vms/{name}/move-storage", new { to = volume, disk_paths }).Long("move");
+        var number = vm.Api.Post($"/vms/{name}/move-storage", new { to = volume, disk_paths }).Long("move");
         var move = operation.Follow(vm.Api, () => vm.Refresh()["storage_move"], row =>
         {
             operation.ShowCopied(row);
@@ -190,7 +190,7 @@ public abstract class MoveVMBody : MoveToNodeCmdlet
     static void Migrate(Operation operation, VirtualMachine vm, string target, string storage, Dictionary<string, string> disk_paths)
     {
         var name = vm.CurrentName;
-        var number = operation.PostWhenFree(vm.Api, $"/vms/{name}/migrate", new { to = target, storage, disk_paths }).Long("attempt");
+        var number = vm.Api.Post($"/vms/{name}/migrate", new { to = target, storage, disk_paths }).Long("attempt");
         var attempt = operation.Follow(vm.Api, () => vm.Api.Get($"/attempts/{number}"), row =>
         {
             var (sent, total) = (row["live"].Long("pages_sent"), row["live"].Long("pages_total"));

@@ -12,31 +12,6 @@ sealed record Operation(Action<Func<bool>> Wait, Action<string, int> Progress, A
         Warn(message);
     }
 
-    public JsonNode PostWhenFree(Api api, FormattableString path, object body)
-    {
-        JsonNode response = null;
-        WhenFree(() => response = api.Post(path, body));
-        return response;
-    }
-
-    /// <summary>Make a request, and wait up to 15 s if earlier files are still being removed from the same place.</summary>
-    public void WhenFree(Action request)
-    {
-        for (var tries = 1; ; tries++)
-        {
-            try
-            {
-                request();
-                return;
-            }
-            catch (HvlabException error) when (error.Code == "files-remain" && tries <= 10)
-            {
-                var until = Environment.TickCount64 + 275 * tries;
-                Wait(() => Environment.TickCount64 >= until);
-            }
-        }
-    }
-
     /// <summary>Poll until `isOver` holds. If the user stops the command, post `cancel` first.</summary>
     public JsonNode Follow(Api api, Func<JsonNode> read, Func<JsonNode, bool> isOver, FormattableString cancel)
     {

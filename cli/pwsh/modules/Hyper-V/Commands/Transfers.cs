@@ -264,7 +264,7 @@ sealed class Importer
     JsonNode Start(Operation operation, Computer computer, JsonObject body)
     {
         JsonNode started = null;
-        try { operation.WhenFree(() => started = Post(computer, body)); }
+        try { started = Post(computer, body); }
         catch (HvlabException error) when (error.Code == "vm-exists")
         {
             if (!TryNameAsCopy(body)) throw;

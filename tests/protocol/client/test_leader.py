@@ -123,7 +123,8 @@ async def test_a_leader_that_is_only_slow_is_kept():
 
 async def test_coordinator_that_dies_during_a_request_is_reported_in_plain_words():
     async def close_after_request(reader, writer):
-        await reader.readuntil(b"\r\n\r\n")
+        if (await reader.readuntil(b"\r\n\r\n")).startswith(b"GET"):
+            writer.write(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
         writer.close()
 
     async with await asyncio.start_server(close_after_request, "127.0.0.1", 0) as server:
