@@ -50,6 +50,8 @@ class FakeApi:
         question = f"{request.method} {path}"
         if question == "GET /log" and question not in self.answers:
             return web.json_response([])  # commands that wait look for lost memory in the log
+        if question == "GET /status/summary" and question not in self.answers:
+            return web.json_response({})  # a client reads the release before its first write
         body = await request.json() if request.body_exists else dict(request.query)
         self.asked.append((question, body))
         self.credentials = request.headers.get("Authorization", "")

@@ -19,6 +19,7 @@ from cli.pwsh.io.launch import Launch, prepare
 from cli.pwsh.io.shell import Request, run_prompt, run_request
 from cli.pwsh.options import ShellOptions, default_node, named_node
 from cli.session import Data
+from protocol.error_codes import ErrorCode
 from protocol.io import timeouts
 from protocol.io.text_file import read_text_file
 from protocol.tokens import TOKEN_VARIABLE
@@ -135,5 +136,7 @@ async def _nodes_if_known(api: Client) -> _Nodes:
     try:
         async with timeouts.timeout(DEFAULT_NODE_TIMEOUT_S):
             return await _nodes(api)
-    except (CliError, TimeoutError):
+    except (CliError, TimeoutError) as error:
+        if isinstance(error, CliError) and error.code == ErrorCode.OTHER_RELEASE:
+            raise  # the cmdlets do not check the release
         return _Nodes(clusters=[], installations=[])

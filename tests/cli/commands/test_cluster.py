@@ -28,7 +28,8 @@ STATUS = {
 
 
 def test_show_lists_every_property_with_its_range(api: FakeApi) -> None:
-    api.respond("GET /status/summary", (200, STATUS))
+    api.respond("GET /status/summary", (200, STATUS | {"vms": {}, "nodes": []}))
+    api.respond("GET /status", (200, STATUS))
     api.respond("GET /cluster/properties", (200, [DELAY, THRESHOLD, FORCED]))
 
     result = call(api.url, "cluster", "show")
@@ -40,7 +41,8 @@ def test_show_lists_every_property_with_its_range(api: FakeApi) -> None:
 
 
 def test_show_json_maps_property_names_to_values(api: FakeApi) -> None:
-    api.respond("GET /status/summary", (200, STATUS))
+    api.respond("GET /status/summary", (200, STATUS | {"vms": {}, "nodes": []}))
+    api.respond("GET /status", (200, STATUS))
     api.respond("GET /cluster/properties", (200, [DELAY, THRESHOLD]))
 
     assert call(api.url, "cluster", "show", "--json").data == {

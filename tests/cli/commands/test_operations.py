@@ -33,7 +33,7 @@ def test_cluster_start_passes_its_option_and_waits_for_the_nodes(api):
 
     assert result.code == EXIT_OK
     assert "node1 Up" in result.out
-    assert api.asked[0] == ("POST /cluster/start", {"ignore_persistent_state": True})
+    assert api.bodies("POST /cluster/start") == [{"ignore_persistent_state": True}]
 
 
 @pytest.mark.parametrize(("state", "code"), [("Online", EXIT_OK), ("Failed", EXIT_FAILED)])

@@ -224,7 +224,7 @@ class Impatient(FakeApi):
     async def answer(self, request: Any) -> Any:
         if request.method == "POST" and request.path.endswith("/cancel-storage-move"):
             self.respond("GET /vms/sql01", CLOSED)
-        elif request.method == "GET" and not self.bodies("GET /vms/sql01"):
+        elif request.path.endswith("/vms/sql01") and not self.bodies("GET /vms/sql01"):
             os.kill(os.getpid(), signal.SIGINT)
         return await super().answer(request)
 

@@ -22,6 +22,7 @@ from protocol.errors import StoreError
 from protocol.io.link import open_link, serve_links
 from protocol.messages import HelloRejected
 from protocol.version import UNSTATED_RELEASE, UPGRADE_STEPS, VERSION
+from tests.cli.fake_api import FakeApi, error, serving
 from tests.support.auth import LoggingAuth
 from tests.support.lab.home import put
 
@@ -65,11 +66,11 @@ async def test_api_refuses_a_client_of_another_release():
     app = unavailable_application(lambda: StoreError("not reached"), (), None)
     async with TestClient(TestServer(app)) as client:
         response = await client.post("/api/v1/vms", headers={RELEASE_HEADER: "99.0.0"})
-        error = (await response.json())["error"]
+        refusal = (await response.json())["error"]
 
-    assert error["code"] == "other-release"
-    assert "99.0.0" in error["message"]
-    assert VERSION in error["message"]
+    assert refusal["code"] == "other-release"
+    assert "99.0.0" in refusal["message"]
+    assert VERSION in refusal["message"]
 
 
 @pytest.mark.parametrize("method", ["get", "post"])
@@ -90,6 +91,15 @@ async def test_client_refuses_an_api_that_states_no_release_and_changes_nothing(
     assert methods == ["GET"]
 
 
+def test_shell_does_not_run_a_script_against_another_release():
+    with serving(FakeApi()) as fake:
+        fake.answers["GET /clusters"] = [(409, error("other-release", "It runs hvlab 99.0.0."))]
+
+        code = invoke(program_to_run, ["shell", "--api", fake.url, "-c", "exit 7"], LiveRunner())
+
+    assert code == 1
+
+
 def test_running_lab_without_a_release_is_refused_except_to_stop_it(tmp_path, monkeypatch):
     monkeypatch.setenv("HVLAB_HOME", str(tmp_path))
     monkeypatch.delenv("HVLAB_API", raising=False)
@@ -106,7 +116,7 @@ def test_running_lab_without_a_release_is_refused_except_to_stop_it(tmp_path, mo
 
     with pytest.raises(LabOfOtherRelease, match=f"{UNSTATED_RELEASE}.*{VERSION}.*down --keep"):
         find_lab("demo")
-    invoke(program_to_run, ["vm", "start", "web"], LiveRunner(find_api), (LabError,))
+    invoke(program_to_run, ["vm", "start", "web"], LiveRunner(find_api))
     assert found == []
-    invoke(program_to_run, ["vm", "save", "web"], LiveRunner(find_api), (LabError,))
+    invoke(program_to_run, ["vm", "save", "web"], LiveRunner(find_api))
     assert found == ["demo"]
