@@ -172,6 +172,12 @@ def _add_lab_options(parser: argparse.ArgumentParser) -> None:
         help="local address on this network, if the --network address belongs to a relay",
     )
     parser.add_argument(
+        "--relay-socket",
+        type=Path,
+        metavar="PATH",
+        help="control socket of the relay, whose load counts as the machine's in a migration",
+    )
+    parser.add_argument(
         "--vms",
         action="append",
         default=[],

@@ -132,6 +132,9 @@ class Migration:
     network: str | None = None
     """The network that carried the memory; None if the migration never connected."""
 
+    machine_limit: Mapping[str, float] | None = None
+    """If this machine was too slow for the link: `reached_bytes_per_s` and `link_bytes_per_s`."""
+
 
 @dataclass(frozen=True, slots=True)
 class OpenMigration:

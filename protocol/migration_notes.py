@@ -3,7 +3,7 @@
 from typing import TYPE_CHECKING
 
 from protocol.names import Step
-from protocol.units import format_duration, plural
+from protocol.units import format_duration, format_rate, plural
 
 if TYPE_CHECKING:
     from protocol.api.attempts import AttemptRecord
@@ -30,6 +30,16 @@ def is_fetching(record: "AttemptRecord") -> bool:
         return False
     is_open = record["ended_at"] is None and not record["memory_lost"]
     return is_open and all(round_["guest_wait_s"] is None for round_ in record["rounds"])
+
+
+def machine_note(record: "AttemptRecord") -> str:
+    """Say that the machine was too slow for the link, or return an empty string."""
+    if not (limit := record.get("machine_limit")):
+        return ""
+    return (
+        "This machine was the limit, not the link: its processors reached "
+        f"{format_rate(limit['reached_bytes_per_s'])} of {format_rate(limit['link_bytes_per_s'])}."
+    )
 
 
 def page_wait_note(record: "AttemptRecord") -> str:
@@ -64,6 +74,7 @@ def migration_notes(record: "AttemptRecord") -> list[str]:
     notes = (
         downtime_note(record),
         page_wait_note(record),
+        machine_note(record),
         network_note(record),
         _unfinished_note(record),
     )

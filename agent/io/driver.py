@@ -108,6 +108,7 @@ class Driver:
         auth: Authenticator = NO_SECRET,
         linux_tracker: str = KERNEL,
         copied: tuple[Path, Path] | None = None,
+        relay_socket: Path | None = None,
     ) -> None:
         self._state = state
         self._log = Logger(part="agent")
@@ -136,7 +137,9 @@ class Driver:
             isos=self._isos,
             linux_tracker=linux_tracker,
         )
-        self._source = source(self._vms, addresses, self._feed, self._spawn, credentials, auth)
+        self._source = source(
+            self._vms, addresses, self._feed, self._spawn, credentials, auth, relay_socket
+        )
         self._target = Target(self._vms, self._storage, self._feed, self._spawn, credentials, auth)
         self._transfers = TransferRunner(
             self._storage, self._feed, self._spawn, self._vms.resize_open_disk

@@ -121,6 +121,7 @@ async def _run_node(
         auth=auth,
         linux_tracker=args.linux_tracker,
         copied=args.copied and tuple(args.copied),
+        relay_socket=args.relay_socket,
     )
     beats, migrations = await driver.listen(
         args.heartbeat_port, args.migration_port, dict(advertised)

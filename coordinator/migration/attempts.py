@@ -7,9 +7,16 @@ from coordinator.events import RequestId
 from coordinator.groups.migration_slots import NO_RESERVED_SLOTS
 from coordinator.groups.ownership import Puts, abort_attempt, group_puts, mark_placed
 from coordinator.migration import admission, options, queue, transfer_checks, with_storage
+from coordinator.migration.machine_limit import unreached_rate
 from coordinator.migration.migrate_request import MigrateVm
 from coordinator.migration.preferred_network import preferred_network
-from coordinator.migration.records import attempt_record, merge_parts, merge_rounds, new_attempt_row
+from coordinator.migration.records import (
+    attempt_record,
+    merge_parts,
+    merge_rounds,
+    new_attempt_row,
+    rate_bytes_per_s,
+)
 from coordinator.requests import Declined, Request
 from coordinator.storage.vm import group_disks, moves
 from coordinator.store.disk_rows import disk_key
@@ -471,6 +478,8 @@ class Close(InternalPlan):
             ended_at=core_state.steady,
             ended_clock_step_s=core_state.clock_step_s,
         )
+        unreached = unreached_rate(core_state, closed, rate_bytes_per_s(closed))
+        closed = replace(closed, unreached_bytes_per_s=unreached)
         if row.decision is Decision.COMMITTED and not closed.memory_lost:
             closed = replace(closed, memory_lost=_loss_on_target(core_state, row))
         puts = [(attempt_key(row.id), closed.data())]

@@ -4,6 +4,7 @@ from collections.abc import Iterable
 
 from coordinator.migration import options
 from coordinator.migration.downtime import missed_downtime
+from coordinator.migration.machine_limit import machine_limit_data
 from coordinator.migration.predictions import explained_data, predicted_data
 from coordinator.store.rows import AttemptRow
 from coordinator.txn.state import CoreState
@@ -133,6 +134,7 @@ def attempt_record(row: AttemptRow) -> AttemptRecord:
         "fallback": row.fallback,
         "preferred_network": row.preferred_network,
         "missed_downtime": missed_downtime(row),
+        "machine_limit": machine_limit_data(row),
     }
 
 

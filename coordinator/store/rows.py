@@ -602,6 +602,9 @@ class AttemptRow(Record):
     preferred_network: NetworkName | None = None
     """The network that the attempt would take if all networks worked."""
 
+    unreached_bytes_per_s: float = 0.0
+    """If the machine was the limit, the payload rate that the links left the attempt."""
+
     fallback: str = ""
     """A code of `protocol.failure_causes`, if the source could not do what the policy chose."""
 

@@ -7,7 +7,7 @@ from coordinator.why.causes import Answer, Cause, Record, as_sentence, to_eviden
 from coordinator.why.durations import explain_duration
 from protocol.api.attempts import Attempt
 from protocol.event_ids import EventId
-from protocol.migration_notes import is_fetching, network_note
+from protocol.migration_notes import is_fetching, machine_note, network_note
 
 PROBLEM_LEVELS = ("warning", "error", "critical")
 OUTCOME_PHRASES = {
@@ -50,7 +50,7 @@ def summarize(record: Attempt) -> str:
     trigger = record["because"] or "an operator requested it"
     subject = f"Migration {record['attempt']} of {record['vm']} {where}"
     summary = f"{subject} {_outcome_phrase(record)}; {trigger}."
-    return f"{summary} {network_note(record)}".rstrip()
+    return " ".join(filter(None, (summary, network_note(record), machine_note(record))))
 
 
 def _outcome_phrase(record: Attempt) -> str:

@@ -292,6 +292,8 @@ def _unrecorded(record: Attempt, live: Sequence[RoundRecord]) -> tuple[str, ...]
     """
     if not live or is_rate_limited(record, live) or is_cpu_bound(record, live):
         return ()
+    if record["machine_limit"]:
+        return ()
     busy = "the two nodes' processors"
     if other_traffic_share(live) is None:
         network = f"network {record['network']}" if record["network"] else "its network"

@@ -24,6 +24,7 @@ from lab.net.relay import plan as relay_plan
 from lab.net.relay.plan import RELAY
 from lab.net.vmswitch.config import GuestNetwork, write_networks
 from lab.process.home import (
+    RELAY_SOCKET,
     CoordinatorRecord,
     LabRecord,
     NodeRecord,
@@ -501,6 +502,7 @@ class Launch:
         )
         argv = self._with_secret(argv)
         argv = (*argv, *vm_switch.agent_options(self.layout, node, self.folder))
+        argv = (*argv, "--relay-socket", str(self.folder / RELAY_SOCKET))
         if (rate := self.topology.nodes[node].clock) is not None:
             argv = (*argv, "--clock", str(create_clock(self.folder, node, rate)))
         started = self._spawn(node, argv)

@@ -52,6 +52,7 @@ from protocol.naming import resolve
 from protocol.version import UNSTATED_RELEASE, VERSION
 
 FORMAT = 1
+RELAY_SOCKET = "relay.sock"
 PROVISIONING = "provisioning"
 FAULT_LIST = "faults.json"
 WINRM_HOST, WINRM_USER = "127.0.0.1", "Administrator"
@@ -275,7 +276,7 @@ class LabRecord:
     @property
     def relay_socket(self) -> Path:
         """The relay's control socket, for queries and link faults."""
-        return self.state_dir / "relay.sock"
+        return self.state_dir / RELAY_SOCKET
 
     @property
     def write_log_dir(self) -> Path:

@@ -128,6 +128,15 @@ class MissedDowntime(TypedDict):
     sentence: str
 
 
+class MachineLimit(TypedDict):
+    """The payload rates of a migration that lacked the processor time to fill its link."""
+
+    reached_bytes_per_s: Annotated[float, "in its largest round"]
+    link_bytes_per_s: Annotated[
+        float, "what the topology's links allow, divided among concurrent migrations"
+    ]
+
+
 class Live(TypedDict):
     step: str
     round: int | None
@@ -172,6 +181,9 @@ class AttemptRecord(TypedDict):
     blackout: dict[str, float]
     missed_downtime: Annotated[
         MissedDowntime | None, "null unless `blackout_s` is known and exceeds the downtime target"
+    ]
+    machine_limit: Annotated[
+        MachineLimit | None, "null unless the machine, and not the link, was the limit"
     ]
     rounds: list[Round]
     wire_bytes: int

@@ -10,6 +10,7 @@ from protocol.names import (
     Incarnation,
     VmName,
 )
+from protocol.thread_load import ThreadLoad
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,11 +66,15 @@ class RoundEnded:
 
 @dataclass(frozen=True, slots=True)
 class RoundReceived:
-    """All pages of `round` are in the target's memory."""
+    """All pages of `round` are in the target's memory.
+
+    `load` is that of the target's threads until round 0 had arrived.
+    """
 
     attempt: AttemptId
     round: int
     pages: int
+    load: ThreadLoad | None = None
 
 
 @dataclass(frozen=True, slots=True)

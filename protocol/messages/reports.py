@@ -25,6 +25,7 @@ from protocol.names import (
     WitnessState,
 )
 from protocol.processors import DEFAULT_PROCESSOR, Processor
+from protocol.thread_load import ThreadLoad
 
 
 @dataclass(frozen=True, slots=True)
@@ -301,6 +302,7 @@ class RoundRecord:
       compared, in `compare_s`. That is not included in `seconds`.
     - `resent_bytes`: the part of `wire_bytes` that had to be sent again, because it changed in a
       buffer or its connection broke.
+    - `load`: of the threads of the source, the target and a lab's relay; None if not measured.
     - `round_trip_s`: between source and target, as measured when they connected; None if unknown.
     - `guest_wait_s`: in post-copy, for how long the guest waited for any page; None if unknown.
     - `overlap_s`: the part of the wait for its acknowledgement in which the source had gone on.
@@ -331,6 +333,7 @@ class RoundRecord:
     round_trip_s: float | None = field(default=None, metadata={"optional": True})
     guest_wait_s: float | None = field(default=None, metadata={"optional": True})
     overlap_s: float = field(default=0.0, metadata={"optional": True})
+    load: ThreadLoad | None = field(default=None, metadata={"optional": True})
 
     @property
     def sending_s(self) -> float:

@@ -15,6 +15,7 @@ from agent.memory.io.running_digest import RunningDigest
 from agent.memory.page_runs import PageMap
 from agent.migration.dialing import can_resume
 from agent.migration.io.control_stream import ControlStream
+from agent.migration.io.load_meter import LoadMeter
 from agent.migration.postcopy.io.target import PostcopyTarget
 from agent.migration.stream.io.receiver import PageReceiver
 from agent.migration.stream.io.tls_socket import EncryptedSocket
@@ -99,6 +100,8 @@ class IncomingMigration:
     postcopy: PostcopyTarget | None = None
     load_job: asyncio.Task[None] | None = None
     is_loaded: bool = False
+    meter: LoadMeter | None = None
+    """Runs from the first connection until round 0 is acknowledged."""
 
     async def tear_down(self, broken: AcceptedStreams) -> None:
         """Stop a broken generation and record what it delivered."""

@@ -10,6 +10,7 @@ import traceback
 from collections.abc import Awaitable, Callable, Coroutine
 from dataclasses import dataclass, field, replace
 from functools import partial
+from pathlib import Path
 from typing import Any
 
 from agent.actions import BeginLastPages, Connect, DigestMemory, MapMemory, SendLastPages, SendRound
@@ -39,6 +40,7 @@ from agent.migration.io.control_stream import ControlStream
 from agent.migration.io.dialer import Streams, open_streams, reopen_streams
 from agent.migration.io.dirty_pages import DirtyPages
 from agent.migration.io.interrupted_round import InterruptedRound, with_parts
+from agent.migration.io.load_meter import LoadMeter
 from agent.migration.io.memory_map import PageCounter, PostcopyCounter, PrecopyCounter, compute_map
 from agent.migration.io.nic_counters import NicMeter
 from agent.migration.io.precopy import RoundRequest, as_record, finish_round, run_round
@@ -61,6 +63,7 @@ from protocol.io.threads import WorkThread
 from protocol.messages import MigrationMessage, RoundReceived, RoundRecord
 from protocol.migration_options import Marking, MigrationOptions
 from protocol.names import AttemptId, NetworkName, Verify, VmName, VmSpec
+from protocol.thread_load import ThreadLoad
 
 PROGRESS_INTERVAL_S = 0.2
 VM_GONE = "The VM no longer exists on the source."
@@ -126,6 +129,9 @@ class OutgoingMigration:
 
     generation: int = 0
     round_s: float = 0.0
+    target_load: ThreadLoad | None = None
+    """From the target's latest acknowledgement."""
+
     interrupted: InterruptedRound | None = None
     parts: list[PartSent] = field(default_factory=list)
 
@@ -177,7 +183,9 @@ class Source:
         spawn: Callable[..., asyncio.Task[None]],
         credentials: Credentials | None = None,
         auth: Authenticator = NO_SECRET,
+        relay_socket: Path | None = None,
     ) -> None:
+        self._relay_socket = relay_socket
         self._auth = auth
         self._credentials = credentials or Credentials()
         self._vms = vms
@@ -316,6 +324,7 @@ class Source:
         if outgoing.generation != generation:
             return
         if isinstance(event, PeerMessageReceived) and isinstance(event.message, RoundReceived):
+            outgoing.target_load = event.message.load
             outgoing.stop_waiting_for(event.message.round)
             if outgoing.sender is not None:
                 outgoing.sender.may_end.set()
@@ -392,6 +401,8 @@ class Source:
         request = RoundRequest(order.round, rate_bytes_per_s=rate, defers_all=order.defers_all)
         throttle = 0.0 if vm is None or vm.worker is None else vm.worker.throttle
         meter = NicMeter(outgoing.local_addresses)
+        # Later rounds can be too short to afford it.
+        load_meter = None if order.round else LoadMeter(self._relay_socket)
         outgoing.round_s = 0.0
         acknowledged = asyncio.get_running_loop().create_future()
         outgoing.acknowledged[order.round] = acknowledged
@@ -403,6 +414,8 @@ class Source:
         if record is None:
             return
         record = replace(record, throttle=throttle, nic_bytes=meter.sent_bytes())
+        if load_meter is not None:
+            record = replace(record, load=load_meter.read().highest(outgoing.target_load))
         outgoing.parts = [part for part in outgoing.parts if part.round_no == order.round]
         self._feed(RoundSent(order.attempt, with_parts(record, outgoing.parts)))
 
@@ -547,6 +560,7 @@ class Source:
             partial(self._start_job, order.attempt),
             outgoing.tls,
             self._auth,
+            self._relay_socket,
         )
         outgoing.job = self._start_job(
             order.attempt, self._build_bitmap(outgoing, outgoing.postcopy, outgoing.dirty, vm.spec)

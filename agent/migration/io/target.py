@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import socket
 from collections.abc import Callable, Mapping
+from dataclasses import replace
 from functools import partial
 
 import numpy as np
@@ -38,6 +39,7 @@ from agent.migration.io.acceptor import (
 )
 from agent.migration.io.control_stream import ControlStream
 from agent.migration.io.listeners import open_listeners
+from agent.migration.io.load_meter import LoadMeter
 from agent.migration.postcopy.events import DiscardPages
 from agent.migration.postcopy.io.target import PostcopyTarget
 from agent.migration.reconnect_events import ConnectionBroken, SourceReconnected
@@ -54,6 +56,7 @@ from agent.migration.stream.io.tls_socket import EncryptedSocket
 from agent.vm.io.files import VmStorage
 from agent.vm.io.registry import VmManager
 from agent.vm.io.worker_handle import WorkerDied
+from protocol import messages
 from protocol.auth.handshake import Service
 from protocol.auth.io.authenticator import NO_SECRET, Authenticator, NotAuthenticated
 from protocol.auth.session import Session
@@ -108,9 +111,12 @@ class Target:
         return attempt in self._attempts
 
     def send(self, attempt: AttemptId, message: MigrationMessage) -> None:
-        control = self._attempts[attempt].current.control
-        if control is not None:
-            control.send(message)
+        incoming = self._attempts[attempt]
+        if isinstance(message, messages.RoundReceived) and incoming.meter is not None:
+            message = replace(message, load=incoming.meter.read())
+            incoming.meter = None
+        if incoming.current.control is not None:
+            incoming.current.control.send(message)
 
     # ---- Accepting connections
 
@@ -271,6 +277,7 @@ class Target:
             )
         if current.is_complete:
             current.is_established, incoming.teardown = True, None
+            incoming.meter = None if current.generation else LoadMeter()
             self._feed(
                 SourceReconnected(attempt, current.round)
                 if current.generation

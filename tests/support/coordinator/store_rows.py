@@ -53,6 +53,7 @@ ATTEMPT = AttemptRow(
     memory_lost="lost",
     fallback="post-copy-unavailable",
     preferred_network=NetworkName("migration"),
+    unreached_bytes_per_s=1.2e9,
     asked_clock_step_s=60.0,
     ended_clock_step_s=-60.0,
 )

@@ -11,6 +11,7 @@ import threading
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from functools import partial
+from pathlib import Path
 
 from agent.actions import Connect
 from agent.events import Event, MemoryDigested, PeerLost
@@ -24,6 +25,7 @@ from agent.migration.dialing import (
     reconnect_order,
 )
 from agent.migration.io import handshake
+from agent.migration.io.load_meter import LoadMeter
 from agent.migration.postcopy.events import PostcopyConnected, PostcopyDisconnected, PostcopyServed
 from agent.migration.postcopy.io.final_scan import FinalScan
 from agent.migration.postcopy.io.page_server import CloseReason, PageServer
@@ -50,6 +52,7 @@ class PostcopySource:
         spawn: Callable[..., asyncio.Task[None]],
         tls: ssl.SSLContext | None = None,
         auth: Authenticator = NO_SECRET,
+        relay_socket: Path | None = None,
     ) -> None:
         assert vm.memory is not None, "the VM has no memory"
         self.attempt = order.attempt
@@ -63,6 +66,7 @@ class PostcopySource:
         self._feed = feed
         self._spawn = spawn
         self._server = PageServer(order.attempt, vm.memory, lambda: vm.is_ending)
+        self._load_meter = LoadMeter(relay_socket)
         self._stop = threading.Event()
         self._first_connected = asyncio.Event()
         self._sock: socket.socket | None = None
@@ -179,6 +183,7 @@ class PostcopySource:
                 return
             if close_reason is CloseReason.COMPLETE:
                 record = self._server.record(self.round)
+                record = replace(record, load=self._load_meter.read().highest(record.load))
                 if record.resumed:
                     record = replace(record, resumed_over=network)
                 self._feed(PostcopyServed(attempt, record))

@@ -11,6 +11,7 @@ import socket
 import threading
 import time
 from collections.abc import Callable
+from dataclasses import replace
 
 import numpy as np
 
@@ -21,6 +22,7 @@ from agent.memory.io.compare_tracker import COMPARE
 from agent.memory.io.running_digest import RunningDigest
 from agent.memory.io.uffd_missing import FaultHandler
 from agent.memory.page_runs import Pages, Runs, marked_among, no_runs, runs_from_numbers, union
+from agent.migration.io.load_meter import LoadMeter
 from agent.migration.postcopy import wire
 from agent.migration.postcopy.events import (
     FetchProgressed,
@@ -87,6 +89,7 @@ class PostcopyTarget:
         """The pages that were ever missing. No other entry of `_missing` is set."""
 
         self._missing_count = 0
+        self._load_meter = LoadMeter()
         self._meter = FetchMeter()
         self._report_timer: asyncio.TimerHandle | None = None
         self._error = ""
@@ -278,7 +281,7 @@ class PostcopyTarget:
         """If no page is missing, notify the source and the core. Requires the lock."""
         if self._has_begun and self._has_late and not (self._missing_count or self._is_complete):
             self._is_complete = True
-            record = self._meter.record(time.monotonic())
+            record = replace(self._meter.record(time.monotonic()), load=self._load_meter.read())
             self._send(PagesComplete(self._attempt, record))
             if self._faults is not None:
                 with contextlib.suppress(OSError):  # the worker is gone, which is reported
