@@ -21,7 +21,7 @@ class Options:
 
     note: Note
     goals: Sequence[str] = ()
-    """If not empty, the goals benchmark measures only these."""
+    """If not empty, the benchmarks `goals` and `links` measure only these."""
 
     has_chosen_rounds: bool = False
     lab: LabChoice = OWN_LAB

@@ -263,8 +263,8 @@ BENCHMARKS = {
     ),
     Part.LINKS: Benchmark(
         links.run_benchmark,
-        "Migrations over slow and distant links",
-        minutes=20,
+        "Migrations over slow, distant and fast links",
+        minutes=23,
         needs="in part, root and QEMU",
         rounds_max=5,
     ),

@@ -6,7 +6,7 @@ import json
 import subprocess
 import sys
 import tempfile
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from functools import partial
 from pathlib import Path
 
@@ -27,7 +27,7 @@ from lab.bench.experiment.labs import OWN_LAB, LabChoice
 from lab.bench.experiment.machine_load import free_processors, is_busy
 from lab.bench.experiment.progress import estimate_run_s, rough_time, time_left_s
 from lab.bench.labels import label
-from lab.bench.migration import comparison_runner, comparisons, marking
+from lab.bench.migration import comparison_runner, comparisons, links, marking
 from lab.bench.migration.page_path import CHUNK_BYTES
 from lab.bench.migration.run_goals import NAMES
 from lab.bench.output import Output, unused_files
@@ -48,6 +48,9 @@ DEFAULT_ROUNDS = 10
 GUIDE_ROUNDS = 3
 FAILURES = (LabError, ClusterError, OSError, RuntimeError, subprocess.SubprocessError)
 """What a benchmark raises if a lab or another program fails under it."""
+
+GOALS: dict[Part, Collection[str]] = {Part.GOALS: NAMES, Part.LINKS: links.SECTIONS}
+"""What `--only` selects from."""
 
 
 def parse_memory(text: str) -> int:
@@ -70,12 +73,12 @@ def select_benchmarks(names: Sequence[str]) -> list[str]:
     return list(dict.fromkeys(names)) or [*(part.value for part in Part), "marking"]
 
 
-def parse_goals(only: str) -> list[str]:
+def parse_goals(only: str, known: Collection[str] = NAMES) -> list[str]:
     """Parse the goal names of `--only`. An empty list means all goals."""
     rows = [name.strip() for name in only.split(",") if name.strip()]
     for name in rows:
-        if name not in NAMES:
-            raise typer.BadParameter(f"unknown goal {name!r}: choose from {', '.join(NAMES)}")
+        if name not in known:
+            raise typer.BadParameter(f"unknown goal {name!r}: choose from {', '.join(known)}")
     return rows
 
 
@@ -113,7 +116,7 @@ def _listed_rows() -> dict[str, tuple[str, str]]:
     """Return what each benchmark and comparison measures, and what it needs."""
     rows = {}
     for part, benchmark in BENCHMARKS.items():
-        suffix = f"; --only selects from {', '.join(NAMES)}" if part is Part.GOALS else ""
+        suffix = f"; --only selects from {', '.join(GOALS[part])}" if part in GOALS else ""
         rows[part.value] = (benchmark.about + suffix, benchmark.needs or "-")
     for comparison in map(comparisons.comparison, comparisons.NAMES):
         cases = "; ".join(label(case.name) for case in comparison.cases)
@@ -138,7 +141,7 @@ def estimate_s(
         return round_s * min(rounds, comparisons.ROUNDS_MAX.get(name, rounds))
     benchmark = BENCHMARKS[Part(name)]
     most = benchmark.rounds_max or max(rounds, usual)
-    share = len(goals) / len(NAMES) if goals and name == Part.GOALS.value else 1
+    share = len(goals) / len(GOALS[Part(name)]) if goals and Part(name) in GOALS else 1
     return 60 * benchmark.minutes * share * min(rounds, most) / min(usual, most)
 
 
@@ -241,8 +244,9 @@ def run(
     lab: LabChoice = OWN_LAB,
 ) -> None:
     """Run the named benchmarks, print their tables and write the requested files."""
-    goals = parse_goals(only)
-    selected = select_benchmarks([*names, *([Part.GOALS.value] if goals else [])])
+    narrowed = Part.LINKS if Part.LINKS.value in names else Part.GOALS
+    goals = parse_goals(only, GOALS[narrowed])
+    selected = select_benchmarks([*names, *([narrowed.value] if goals else [])])
     if lab != OWN_LAB and selected != [Part.GUIDE.value]:
         raise typer.BadParameter("only the benchmark guide can use another lab: run it alone")
     if Part.GUIDE.value in names and not (html_file or json_file or as_json):
@@ -267,7 +271,7 @@ def run(
                     output.rounds,
                     Path(folder),
                     note=progress.note,
-                    goals=goals,
+                    goals=goals if name == narrowed.value else (),
                     has_chosen_rounds=rounds is not None,
                     lab=lab,
                     save=progress.save,

@@ -48,7 +48,7 @@ def bench(
         typer.Option(
             metavar="ROWS",
             help="With the goals benchmark, run only these rows, such as blackout,post-copy. "
-            "Default: all.",
+            "With links, run only these parts, such as fast. Default: all.",
         ),
     ] = "",
     fabric: FabricOption = None,

@@ -138,7 +138,7 @@ async def _measure_migration(testbed: Testbed, case: Case, links: dict[str, Netw
     is_busy = machine_load.is_busy(free) or run.stolen_share > machine_load.STOLEN_SHARE_MAX
     rate = _available_rate(case, record, links)
     rounds_s = sum(row["seconds"] for row in run.rounds) or math.inf
-    is_short_of_cpu = machine_load.was_short_of_cpu(
+    is_short_of_cpu = record["machine_limit"] is not None or machine_load.was_short_of_cpu(
         sender_share=sum(row["cpu_s"] for row in run.rounds) / rounds_s,
         free_around=free,
         free_during=free_during,

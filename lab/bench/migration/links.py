@@ -5,8 +5,9 @@ Each round starts a new lab for each link, so that its estimate has no earlier m
 
 import contextlib
 import itertools
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import asdict, dataclass, field, replace
+from functools import partial
 from pathlib import Path
 from statistics import median
 
@@ -31,6 +32,7 @@ from lab.bench.experiment.testbed import (
     with_link,
 )
 from lab.bench.experiment.theory import PAYLOAD_SHARE
+from lab.bench.migration import fast_links
 from lab.bench.migration.comparison_runner import SEED, qemu_config
 from lab.bench.qemu.driver import NodePair, measure_migration
 from lab.bench.qemu.guests import Qemu
@@ -207,7 +209,7 @@ def summarize(results: Sequence[LinkResult]) -> PartResult:
     return PartResult([asdict(result) for result in results], [table], evidence=goals)
 
 
-def run_benchmark(options: Options) -> PartResult:
+def run_slow_links(options: Options) -> PartResult:
     results = [LinkResult(link) for link in LINKS]
     order = interleaved(results, options.rounds, options.note, "links")
     for step, (_, result) in enumerate(order):
@@ -216,3 +218,19 @@ def run_benchmark(options: Options) -> PartResult:
         except LabError as error:
             result.failures.append(str(error))
     return summarize(results)
+
+
+SECTIONS: dict[str, Callable[[Options], PartResult]] = {
+    "slow": run_slow_links,
+    "fast": partial(fast_links.run_benchmark, fabrics=FABRICS),
+}
+"""The parts that `--only` selects from. The data of each is a list."""
+
+
+def run_benchmark(options: Options) -> PartResult:
+    parts = [run(options) for name, run in SECTIONS.items() if name in (options.goals or SECTIONS)]
+    return PartResult(
+        [row for part in parts for row in part.data],
+        [table for part in parts for table in part.tables],
+        evidence=[goal for part in parts for goal in part.evidence],
+    )

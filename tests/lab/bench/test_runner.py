@@ -3,11 +3,13 @@ import json
 from pathlib import Path
 
 import pytest
+import typer
 
 from cli.errors import UsageError
+from lab.bench import Part
 from lab.bench.benchmark import PartResult
 from lab.bench.output import Output, unused_files
-from lab.bench.runner import run_and_keep, show_list
+from lab.bench.runner import GOALS, estimate_s, parse_goals, run_and_keep, show_list
 
 
 def output_in(folder):
@@ -64,3 +66,11 @@ def test_comparison_on_a_busy_machine_names_no_winner(tmp_path):
     run_and_keep("policies", lambda: PartResult({}, [], conclusion="a ratio of 0.63"), output)
 
     assert "too busy" in output.results["policies"].conclusion
+
+
+def test_only_selects_a_part_of_the_links_benchmark():
+    sections = GOALS[Part.LINKS]
+    assert parse_goals("fast", sections) == ["fast"]
+    assert estimate_s("links", goals=["fast"]) < estimate_s("links")
+    with pytest.raises(typer.BadParameter, match="slow, fast"):
+        parse_goals("blackout", sections)
