@@ -81,6 +81,9 @@ def step_fetching(
     ended, fetch = replace(state.ended, term=context.term), state.fetch
     if fetch is None or fetch.is_done:
         return state, ()
+    if isinstance(state, Resuming) and fetch.awaits_late:
+        # If the guest is lost now, it has been paused until then.
+        ended = replace(ended, parts=(BlackoutPart("last pages", max(0.0, now - state.since_s)),))
     match event:
         case LatePagesArrived(_, pages) if isinstance(state, Resuming) and fetch.awaits_late:
             return _on_late_pages(state, pages, order, context, now)

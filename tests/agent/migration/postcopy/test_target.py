@@ -219,6 +219,15 @@ def test_source_loss_loses_vm_and_reports_missing_page_count(state: State, event
     assert isinstance(notification.message, Ended)
 
 
+def test_wait_for_late_pages_that_never_come_is_a_part_of_the_blackout() -> None:
+    state = Resuming(CAME, Epoch(5), 1.0, FetchProgress(7, 1.0, awaits_late=True))
+
+    after, _ = step(state, DeadlinePassed(), ORDER, here(), 31.0)
+
+    assert isinstance(after, Done)
+    assert {part.name: part.seconds for part in after.ended.parts} == {"last pages": 30.0}
+
+
 def test_fetching_continues_when_source_leaves_view() -> None:
     state, actions = step(PULLING, PeerLeft("node a was removed."), ORDER, here(), 2.0)
 
