@@ -398,14 +398,12 @@ def _after_round(
             report = progress_report(order, context, Step.ROUND, precopy, precopy.rounds[-1])
             after, actions = start_round(precopy, policy_decision, order)
             return after, (report, *actions)
-        case Stop(reason):
-            return _end_precopy(
-                replace(precopy, stop_reason=reason, post_copy=False), order, context, now
-            )
+        case Stop(reason, at_limit):
+            precopy = replace(precopy, stop_reason=reason, stopped_at_limit=at_limit)
+            return _end_precopy(replace(precopy, post_copy=False), order, context, now)
         case PostCopy(reason):
-            return _end_precopy(
-                replace(precopy, stop_reason=reason, post_copy=True), order, context, now
-            )
+            precopy = replace(precopy, stop_reason=reason, stopped_at_limit=False)
+            return _end_precopy(replace(precopy, post_copy=True), order, context, now)
         case Failed(reason):
             return _abort(AwaitingRoundAck(precopy), reason, order, context, now)
 

@@ -64,6 +64,7 @@ class PrecopyProgress:
     rounds: tuple[RoundRecord, ...] = ()
     waited_s: float = 0.0
     stop_reason: str = ""
+    stopped_at_limit: bool = False
     decision: Another = NO_DECISION_YET
     throttle: float = 0.0
     post_copy: bool = False

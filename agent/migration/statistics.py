@@ -32,6 +32,7 @@ def with_statistics(ended: Ended, switchover: Switchover, now: float) -> Ended:
         verified=True if switchover.digest and not precopy.post_copy else None,
         rounds=_confirmed_rounds(switchover),
         stop_reason=precopy.stop_reason,
+        stopped_at_limit=precopy.stopped_at_limit,
         waited_s=precopy.waited_s,
     )
 

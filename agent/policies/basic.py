@@ -55,7 +55,8 @@ def held_by_round_trip(seen: Seen, downtime_s: float) -> Stop | None:
         return None
     return Stop(
         f"Further rounds gain nothing at a round trip of {format_ms(seen.round_trip_s)}, with "
-        f"{too_long(seen, downtime_s)}"
+        f"{too_long(seen, downtime_s)}",
+        at_limit=True,
     )
 
 
@@ -80,7 +81,8 @@ def stalled(
         return None
     return Stop(
         f"Pre-copy made no progress for {plural(patience, 'round')}, with "
-        f"{too_long(seen, downtime_s)}"
+        f"{too_long(seen, downtime_s)}",
+        at_limit=True,
     )
 
 
@@ -109,7 +111,8 @@ class Windows2008R2(Policy):
         if len(seen.rounds) >= rounds_max:
             return Stop(
                 f"Reached the limit of {plural(rounds_max, 'round')} with "
-                f"{too_long(seen, target_s)}"
+                f"{too_long(seen, target_s)}",
+                at_limit=True,
             )
         return Another(too_long(seen, target_s))
 

@@ -83,12 +83,14 @@ class Clark(Policy):
         if needed > high:
             return Stop(
                 f"The guest wrote {format_rate(seen.dirty_bytes_per_s)}, and the next round would "
-                f"need more than {format_rate(high)}."
+                f"need more than {format_rate(high)}.",
+                at_limit=True,
             )
         if self._stalled_rounds(seen) >= self.patience:
             return Stop(
                 f"Stalled at {plural(seen.left_pages, 'page')}: the remainder did not shrink and "
-                f"the rate did not rise for {plural(self.patience, 'round')}."
+                f"the rate did not rise for {plural(self.patience, 'round')}.",
+                at_limit=True,
             )
         rate = min(max(needed, self.low_bytes_per_s), high)
         return Another(f"The guest wrote {format_rate(seen.dirty_bytes_per_s)}.", rate)

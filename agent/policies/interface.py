@@ -41,9 +41,13 @@ class Another:
 
 @dataclass(frozen=True, slots=True)
 class Stop:
-    """Pause the guest, send the remaining pages and switch over."""
+    """Pause the guest, send the remaining pages and switch over.
+
+    `at_limit`: pre-copy has not converged, but has reached a limit or made no more progress.
+    """
 
     reason: str
+    at_limit: bool = False
 
 
 @dataclass(frozen=True, slots=True)

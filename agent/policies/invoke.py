@@ -83,14 +83,17 @@ def _apply_hard_limits(decision: Decision, seen: Seen) -> Decision:
     reason = _to_single_line(decision.reason)
     match decision:
         case Stop():
-            return Stop(reason)
+            return Stop(reason, at_limit=bool(decision.at_limit))
         case PostCopy():
             return PostCopy(reason)
     left = f"with {plural(seen.left_pages, 'page')} left." if seen.rounds else ""
     if len(seen.rounds) >= seen.bound_rounds:
-        return Stop(f"Reached the hard limit of {plural(seen.bound_rounds, 'round')} {left}")
+        rounds = plural(seen.bound_rounds, "round")
+        return Stop(f"Reached the hard limit of {rounds} {left}", at_limit=True)
     if seen.copied_s >= seen.bound_s:
-        return Stop(f"Reached the hard limit of {seen.bound_s:g} s of copying {left}")
+        return Stop(
+            f"Reached the hard limit of {seen.bound_s:g} s of copying {left}", at_limit=True
+        )
     return Another(reason, float(decision.rate_bytes_per_s), float(decision.throttle))
 
 

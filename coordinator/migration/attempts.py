@@ -265,6 +265,7 @@ class Measurements:
     parts: tuple[BlackoutPart, ...] = ()
     verified: bool | None = None
     reason: str = ""
+    stopped_at_limit: bool = False
     waited_s: float = 0.0
     predicted: Prediction | None = None
     steps: tuple[tuple[str, float], ...] = ()
@@ -289,6 +290,7 @@ class Measurements:
             parts=merge_parts(row.parts, self.parts),
             verified=verified,
             reason=row.reason or self.reason,
+            stopped_at_limit=row.stopped_at_limit or self.stopped_at_limit,
             waited_s=max(row.waited_s, self.waited_s),
             predicted=self.predicted or row.predicted,
             steps=tuple({**dict(self.steps), **dict(row.steps)}.items()),

@@ -265,6 +265,7 @@ class Orchestrator(Component):
             verified=joint_verdict(measurements.verified, ended.verified),
             reason=(ended.is_source and ended.stop_reason) or measurements.reason,
             memory_lost=measurements.memory_lost if ended.is_source else ended.stop_reason,
+            stopped_at_limit=measurements.stopped_at_limit or ended.stopped_at_limit,
             waited_s=max(measurements.waited_s, ended.waited_s),
             source_digest=ended.digest if ended.is_source else measurements.source_digest,
             target_digest=measurements.target_digest if ended.is_source else ended.digest,

@@ -130,6 +130,7 @@ def attempt_record(row: AttemptRow) -> AttemptRecord:
         "because": row.because,
         "steps": dict(row.steps),
         "hresult": None if hresult is None else format_hresult(hresult),
+        "stopped_at_limit": row.stopped_at_limit,
         "memory_lost": row.memory_lost,
         "fallback": row.fallback,
         "preferred_network": row.preferred_network,

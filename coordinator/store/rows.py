@@ -596,6 +596,9 @@ class AttemptRow(Record):
     cause: str = ""
     """A code of `protocol.failure_causes`, if the attempt failed and one applies."""
 
+    stopped_at_limit: bool = False
+    """Pre-copy ended at a limit instead of converging."""
+
     memory_lost: str = ""
     """Why the guest was lost between the commit and the end of the attempt, if it was."""
 

@@ -98,7 +98,7 @@ class Round(TypedDict):
         float | None, "post-copy: total time that the guest waited for pages; null if unknown"
     ]
     overlap_s: Annotated[
-        float, "the part of the round trip in which the source had gone on; not in `seconds`"
+        float, "the wait for the acknowledgement while the source had gone on; not in `seconds`"
     ]
 
 
@@ -163,6 +163,11 @@ class AttemptRecord(TypedDict):
         "the Windows error of an attempt that did not complete: 0x800700AA",
     ]
     reason: str
+    stopped_at_limit: Annotated[
+        bool,
+        "pre-copy did not converge, but ended at a limit or for lack of progress; false in records "
+        "of releases up to 0.9.0",
+    ]
     memory_lost: Annotated[
         str,
         "why the guest was lost after the commit; empty if it was not. The outcome is then "

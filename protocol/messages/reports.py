@@ -420,3 +420,6 @@ class Ended(Header):
     waited_s: float = 0.0
     digest: bytes = field(default=b"", metadata={"optional": True})
     """The digest of all the memory that this side handed over or received, if that was ordered."""
+
+    stopped_at_limit: bool = field(default=False, metadata={"optional": True})
+    """From the source: pre-copy ended at a limit instead of converging."""

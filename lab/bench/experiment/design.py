@@ -69,7 +69,7 @@ COLUMNS = (
     *("client_wait_s", "dropped_connections"),
     *("disk_bytes_per_s", "disk_latency_s", "disk_stall_s", "unobserved"),
     *("operation_outcome", "restarts", "fallback", "no_effect", "dirty_tracker"),
-    *("response_p50_s", "response_p99_s", "requests", "guest_bytes_per_s"),
+    *("response_p50_s", "response_p99_s", "requests", "guest_bytes_per_s", "stopped_at_limit"),
 )
 _CHOICES = ("fill", "compress", "marking", "verify", "qemu")
 _COUNTS_AND_FLAGS = ("streams", "level", "kept", "checksum", "encrypt", "stripe")

@@ -56,7 +56,10 @@ def checked(case: Case, run: Run, records: Sequence[Attempt], networks: Sequence
     no_effect |= _unused_conditions(case, run, records)
     no_effect |= {key: why for key, why in _unused_sizes(case, run) if key in case.levels}
     no_effect |= missed_write_rate(case, run.get("guest_bytes_per_s"), records)
-    return {"outcome": "completed", "reason": "", **run, "no_effect": no_effect}
+    row = {"outcome": "completed", "reason": "", **run, "no_effect": no_effect}
+    if records:
+        row["stopped_at_limit"] = any(record.get("stopped_at_limit") for record in records)
+    return row
 
 
 def unused_options(case: Case, records: Sequence[Attempt]) -> dict[str, str]:

@@ -176,6 +176,11 @@ def departures(runs: Sequence[Run]) -> list[str]:
             f"{outcome.capitalize()} in {_name_runs(hit)}. Such runs are compared only with each "
             f"other. {hit[0].get('reason') or ''}".rstrip()
         )
+    if limited := [run for run in runs if run.get("stopped_at_limit")]:
+        lines.append(
+            f"Pre-copy did not converge in {_name_runs(limited)}, so a limit decided the copy "
+            f"time. {limited[0].get('reason') or ''}".rstrip()
+        )
     unused = _grouped(runs, lambda run: (run.get("no_effect") or {}).items())
     for (setting, why), alike in unused.items():
         lines.append(

@@ -31,7 +31,8 @@ def test_2008_r2_stops_at_round_limit() -> None:
     decision = Windows2008R2().decide(three(*(a_round(n, 1000, left=900) for n in range(3))))
 
     assert decision == Stop(
-        "Reached the limit of 3 rounds with 900 pages left; 50 can be sent in 50.0 ms."
+        "Reached the limit of 3 rounds with 900 pages left; 50 can be sent in 50.0 ms.",
+        at_limit=True,
     )
 
 

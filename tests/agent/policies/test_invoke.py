@@ -88,7 +88,7 @@ def test_endless_policy_is_stopped_at_hard_round_limit() -> None:
 
     assert ask(endless, Seen(rounds[:-1], 1000)) == Another("more")
     assert ask(endless, Seen(rounds, 1000)) == Stop(
-        "Reached the hard limit of 200 rounds with 900 pages left."
+        "Reached the hard limit of 200 rounds with 900 pages left.", at_limit=True
     )
 
 
@@ -99,7 +99,7 @@ def test_endless_policy_is_stopped_at_hard_time_limit() -> None:
 
     assert ask(endless, Seen((first,), 1000)) == Another("more")
     assert ask(endless, Seen((first, slow), 1000)) == Stop(
-        "Reached the hard limit of 3600 s of copying with 900 pages left."
+        "Reached the hard limit of 3600 s of copying with 900 pages left.", at_limit=True
     )
 
 

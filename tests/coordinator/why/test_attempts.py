@@ -95,6 +95,12 @@ def queued() -> AskedLab:
     return lab
 
 
+def test_record_says_whether_pre_copy_ended_at_a_limit() -> None:
+    assert busy_guest().records[0]["stopped_at_limit"] is True
+    assert calm_guest().records[0]["stopped_at_limit"] is False
+    assert pages_after_the_switch().records[0]["stopped_at_limit"] is False
+
+
 STORIES: list[tuple[Callable[[], AskedLab], int, str, str, str]] = [
     (busy_guest, 1, "total", "writes", "From round 1 on, the guest dirtied 0.164 MB/s"),
     (busy_guest, 1, "blackout", "last-pages", "dirtied 0.25 MiB during round 9"),

@@ -255,3 +255,16 @@ def test_size_that_no_byte_depends_on_is_reported(tmp_path, fixed, factor, is_un
     no_effect = checked(case, {"total_s": 1.0}, [], ["lan"])["no_effect"]
 
     assert (factor.partition(":")[0] in no_effect) is is_unused
+
+
+@pytest.mark.parametrize("stopped_at_limit", [True, False])
+def test_run_that_ended_at_a_limit_is_named_whatever_its_reason_says(tmp_path, stopped_at_limit):
+    row = row_of(tmp_path, "policy: 2008r2", stopped_at_limit=stopped_at_limit)
+    runs = [{"case": "plain", **row, "reason": "Reached the end of my patience."}]
+
+    write_results(load(tmp_path, TWO_CASES), runs, tmp_path, predict=False)
+
+    (stored,) = csv.DictReader((tmp_path / "migrations.csv").read_text().splitlines())
+    report = (tmp_path / "report.html").read_text()
+    assert stored["stopped_at_limit"].lower() == str(stopped_at_limit).lower()
+    assert ("did not converge in 1 run" in report) is stopped_at_limit
