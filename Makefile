@@ -117,6 +117,7 @@ docs: $(INSTALLED) ## regenerate the types of settings and options, the command 
 	$(VENV)/bin/python -m tests.support.option_types
 	$(VENV)/bin/python -m tests.support.command_index
 	$(VENV)/bin/python -m lab.manual.settings_reference docs/reference/vm-settings.md
+	$(VENV)/bin/python -m lab.manual.fabric_reference docs/concepts/networks.md
 	$(VENV)/bin/python -m lab.incidents.library docs/reference/incidents.md
 	$(VENV)/bin/python -m lab.manual.diagrams docs/internals/state-machines.md
 	$(VENV)/bin/python -m tests.support.catalogue

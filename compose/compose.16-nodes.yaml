@@ -14,7 +14,10 @@ x-hvlab: &hvlab
 x-program: &program
   <<: *hvlab
   user: root
-  cap_add: [NET_ADMIN, SETGID, SETUID, KILL]
+  cap_add: [NET_ADMIN, NET_RAW, SETGID, SETUID, KILL]
+  sysctls:
+    net.ipv4.tcp_rmem: 4096 131072 33554432
+    net.ipv4.tcp_wmem: 4096 16384 33554432
   pid: service:lab_folder
   pull_policy: never
 
@@ -424,7 +427,8 @@ services:
     network_mode: none
     cap_drop: [ALL]
 
-  # Starts first: it prepares the folder and owns the process ids that the others share.
+  # Starts first: it prepares the folder, owns the process ids that the others share, and delays
+  # their packets.
   lab_folder:
     <<: *hvlab
     command: [lab.containers.folder_service]

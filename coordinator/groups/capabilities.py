@@ -20,7 +20,10 @@ def post_copy_problem(state: CoreState, node: NodeName, spec: VmSpec) -> str:
     if agent is None or spec.workload.name == "idle":  # an idle guest touches no page
         return ""
     if agent.hello.tracker == MAP_TRACKER:
-        return "the kernel's dirty tracking, which needs Linux 6.7 and userfaultfd"
+        return (
+            "the kernel's dirty tracking, which needs Linux 6.7 and userfaultfd (in containers, "
+            "set userfaultfd: true in the topology)"
+        )
     if spec.guest is None or agent.linux_tracking is LinuxTracking.KERNEL:
         return ""
     if agent.linux_tracking is LinuxTracking.COMPARISON:

@@ -19,7 +19,6 @@ from lab.common.errors import LabError
 from lab.containers.compose_file import CONSOLE
 from lab.containers.published import console_url
 from lab.containers.temporary_lab import TemporaryLab, provide_image
-from lab.net.compose.addressing import unsupported_links
 from lab.net.compose.docker import (
     run_command,
 )
@@ -58,11 +57,6 @@ def _read_topology(line: str) -> Topology:
     given = parser.parse_args(shlex.split(line)[1:])
     personality = given.personality and given.personality.lower().replace(" ", "")
     topology = find_topology(given.topology, personality=personality).with_name(given.name)
-    if links := unsupported_links(topology):
-        raise LabError(
-            f"containers cannot emulate the delay, loss or half duplex of {', '.join(links)}: "
-            "choose another fabric"
-        )
     if topology.condition.has_faults:
         raise LabError(
             "containers start without the faults of a condition: inject them in the test"

@@ -132,7 +132,7 @@ async def resume(
         if overload := find_overload(topology, fabric):
             note(f"{topology.name}: {overload.message}")  # no refusal: its data must stay reachable
         if changes:
-            _store_changes(folder, stored, topology, fabric, note)
+            _store_changes(folder, stored, topology)
         if record is not None and is_live:
             record = await _restart_exited(record, note)
             left_over = compare(applied.settings, settings_of(topology)) if applied else []
@@ -317,14 +317,7 @@ def _check_additions(stored: Topology, topology: Topology, fabric: str) -> None:
                 raise TopologyError(f"vms.{name}.{key}: file not found: {file}")
 
 
-def _store_changes(
-    folder: Path, stored: Topology, topology: Topology, fabric: str, note: Note
-) -> None:
-    networks = FABRICS[fabric]()
-    known = networks.warnings(stored)
-    for warning in networks.warnings(topology):
-        if warning not in known:
-            note(warning)
+def _store_changes(folder: Path, stored: Topology, topology: Topology) -> None:
     create_drive_files(folder, topology, stored)
     witness = topology.quorum.witness
     if witness is not None and witness != stored.quorum.witness and witness_lun(topology) is None:

@@ -122,7 +122,6 @@ def compose(
 ) -> None:
     """Print a Docker Compose file that runs the topology in containers."""
     from lab.containers.complete_file import compose_text, private_file_warnings
-    from lab.net.compose.addressing import unsupported_links
     from lab.topology.topology import find_topology
 
     definition = find_topology(topology)
@@ -130,8 +129,6 @@ def compose(
     if console or build is not None:
         for warning in private_file_warnings(definition):
             typer.echo(warning, err=True)
-    if unshaped := unsupported_links(definition):
-        typer.echo(f"delay and loss are not applied to: {', '.join(unshaped)}", err=True)
     if output is None:
         typer.echo(text, nl=False)
         return

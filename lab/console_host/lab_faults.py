@@ -36,7 +36,6 @@ from lab.topology.san import SAN
 from protocol.units import exact_bit_rate
 
 NO_RELAY = "Network faults need a lab that was started with hvlab up --relay or --fabric netns."
-NO_DELAY = "A delay needs the relay, which traffic between containers does not pass."
 
 Offer = tuple[Fault, interface.Fault]
 Describe = Callable[..., Fault]
@@ -183,10 +182,8 @@ def _nodes_on(lab: LabRecord, network: str) -> list[str]:
     return [node.name for node in lab.nodes if network in node.addresses]
 
 
-def _why_no_link_fault(lab: LabRecord, target: Target, fault: LinkFault) -> str:
-    if lab.fabric == SUPERVISED:
-        return NO_DELAY if fault.delay_s else ""
-    if lab.fabric == links.NETNS:
+def _why_no_link_fault(lab: LabRecord, target: Target) -> str:
+    if lab.fabric in (links.NETNS, SUPERVISED):
         return ""
     needed = {target.network} if target.network else set(lab.node(target.host).addresses)
     return "" if lab.relays and needed <= set(lab.relays[0].networks) else NO_RELAY

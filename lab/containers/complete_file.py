@@ -23,13 +23,13 @@ from lab.containers.compose_file import (
     READ_ONLY_TOKEN_FILE,
     SECRET_FOLDER,
     SECRET_VOLUME,
-    SHAPER_MODULE,
-    SHAPING_CAPABILITIES,
     TOKEN_ENVIRONMENT,
     WITNESS,
     WITNESS_VOLUME,
     document,
     health_check_of,
+    link_privileges,
+    plain_document,
     port_check,
     program_service,
     set_dynamic_ranges,
@@ -183,8 +183,6 @@ def supervised_commands(topology: Topology, environ: Mapping[str, str]) -> dict[
     commands = {}
     for name in _programs(topology):
         command = spec["services"][name]["command"]
-        if command[0] == SHAPER_MODULE:
-            command = command[command.index("--") + 1 :]
         if name in topology.nodes and layout.guests:
             command += vm_switch.agent_options(layout, name, guests.FOLDER, starts_switch=False)
         if name in topology.nodes and topology.nodes[name].clock is not None:
@@ -217,11 +215,7 @@ def _supervise(spec: Document, topology: Topology, layout: Layout) -> None:
         del services[WITNESS]  # it would put an empty witness in the place of one that is offline
         host_volumes.append(WITNESS_VOLUME)
     for name in _programs(topology):
-        services[name] |= {
-            "command": [SUPERVISOR_MODULE, name],
-            "user": "root",
-            "cap_add": list(SHAPING_CAPABILITIES),
-        }
+        services[name] |= {"command": [SUPERVISOR_MODULE, name], **link_privileges()}
     # These are healthy only once the VMs run, so none of them may wait for another's health.
     for name in (*hosts, CONSOLE):
         check = services[name]["healthcheck"]
@@ -425,7 +419,7 @@ def compose_text(
     elif console:
         command += " --console"
     else:
-        return f"# Made by: {command}\n{dump_yaml(document(topology))}"
+        return f"# Made by: {command}\n{dump_yaml(plain_document(topology))}"
     spec = complete_document(topology, build_context, has_vm_proxies=True)
     _publish_exposed_ports(spec, topology)
     file = Path(source)
@@ -461,8 +455,8 @@ def _readable(spec: Document, topology: Topology) -> str:
         next(iter(topology.all_coordinators)): "Runs quorum and failover, and serves the API.",
         CONSOLE: "Forms the cluster on the first start. Has the web console, the hvlab command and "
         "the VM switch.",
-        FOLDER_SERVICE: "Starts first: it prepares the folder and owns the process ids that the "
-        "others share.",
+        FOLDER_SERVICE: "Starts first: it prepares the folder, owns the process ids that the "
+        "others share, and delays their packets.",
         BASE_SERVICE: "Starts nothing. It keeps the base image, so that builds need no registry.",
         "networks": "Containers of your own get their addresses from ip_range.",
     }

@@ -8,24 +8,29 @@ from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
 from types import MappingProxyType
 
-from lab.common.errors import LabError
-from lab.containers import stores, wires
+from lab.containers import stores
 from lab.containers.compose_yaml import Document
 from lab.deploy import san as san_launching
 from lab.deploy.launch import Programs
+from lab.deploy.shared_folder import FOLDER
 from lab.deploy.tokens import secret_path, token_path
 from lab.net.compose.addressing import (
     STATE,
     auxiliary_subnets,
     build_layout,
     closed_network,
+    dump_links,
     dynamic_range,
     gateway,
-    unsupported_reason,
+    largest_mtu,
 )
-from lab.net.fabric.layout import Layout
+from lab.net.fabric.layout import COMPOSE, DEFAULT_PORTS, Layout
 from lab.net.netns.naming import OPERATORS
+from lab.net.netns.plan import hosts
+from lab.net.netns.relayed import relayed_paths
+from lab.net.netns.shaping import TCP_BUFFER_BYTES_MAX
 from lab.process.home import witness_path
+from lab.topology.fabric_support import has_link_settings, require_supported
 from lab.topology.san import SAN, witness_lun
 from lab.topology.topology import Topology
 from protocol.tokens import TOKEN_FILE_VARIABLE, TOKEN_VARIABLE
@@ -38,8 +43,10 @@ API = "api"
 """The DNS alias of all coordinators on the operator network."""
 
 SHAPER_MODULE = "lab.containers.wires"
-SHAPING_CAPABILITIES = ("NET_ADMIN", "SETGID", "SETUID", "KILL")
-"""Capabilities to shape interfaces, switch to an unprivileged user and signal its program."""
+LINKS_VARIABLE = "HVLAB_LINKS"
+RELAY_MODULE = "lab.containers.relay_service"
+RELAY_SERVICE = "lab_relay"
+USERFAULTFD = "/dev/userfaultfd"
 
 WITNESS = "witness"
 WITNESS_VOLUME = f"{WITNESS}:{STATE / WITNESS}"
@@ -60,19 +67,11 @@ CONSOLE = "console"
 
 
 def document(topology: Topology, layout: Layout | None = None) -> Document:
-    """Return the compose document. Raises LabError if the topology cannot run in containers."""
-    if reason := unsupported_reason(topology):
-        raise LabError(f"{topology.name} cannot run in containers: {reason}")
-    if topology.winrm:
-        raise LabError(
-            f"{topology.name} cannot run in containers, where nodes have no WinRM endpoints: "
-            "remove winrm from the topology, or start it with hvlab up"
-        )
-    if topology.accelerator == "kvm":
-        raise LabError(
-            f"{topology.name} cannot run in containers, which get no access to KVM: use the "
-            "accelerator tcg, or start it with hvlab up"
-        )
+    """Return the services of the cluster's programs, which do not shape their links yet.
+
+    Raises NotEmulated if the topology cannot run in containers.
+    """
+    require_supported(topology, COMPOSE)
     layout = layout or build_layout(topology)
     san = {SAN: _san(topology, layout)} if topology.san is not None else {}
     etcd = stores.services(topology)
@@ -100,6 +99,48 @@ def document(topology: Topology, layout: Layout | None = None) -> Document:
     }
     set_dynamic_ranges(spec)
     return spec
+
+
+def plain_document(topology: Topology) -> Document:
+    """Return a document with only the cluster's programs, and what applies their links."""
+    spec = document(topology)
+    if not (has_link_settings(topology) or topology.userfaultfd):
+        return spec
+    links = dump_links(topology).replace("$", "$$")
+    shaped = [spec["services"][host] for host in hosts(topology)]
+    for service in shaped:
+        service |= link_privileges()
+        service["command"] = [SHAPER_MODULE, service["hostname"], "--", *service["command"]]
+        service.setdefault("environment", {})[LINKS_VARIABLE] = links
+    if relayed_paths(topology, (), DEFAULT_PORTS):
+        relay = spec["services"][RELAY_SERVICE] = {
+            **unprivileged_service(),
+            "command": [RELAY_MODULE, str(FOLDER)],
+            "network_mode": "none",
+            "restart": "on-failure",
+            "volumes": [],
+        }
+        spec["volumes"][RELAY_SERVICE] = {}
+        for service in (relay, *shaped):
+            service["volumes"].append(f"{RELAY_SERVICE}:{FOLDER}")
+        for service in shaped:
+            service.setdefault("depends_on", {})[RELAY_SERVICE] = {"condition": "service_started"}
+    return spec
+
+
+def link_privileges() -> Document:
+    """Return what a service needs to shape its links, become unprivileged and signal its program.
+
+    NET_RAW serves to open one packet socket at the start: see `wires.leave_root`.
+    """
+    return {
+        "user": "root",
+        "cap_add": ["NET_ADMIN", "NET_RAW", "SETGID", "SETUID", "KILL"],
+        "sysctls": {
+            "net.ipv4.tcp_rmem": f"4096 131072 {TCP_BUFFER_BYTES_MAX}",
+            "net.ipv4.tcp_wmem": f"4096 16384 {TCP_BUFFER_BYTES_MAX}",
+        },
+    }
 
 
 def set_dynamic_ranges(spec: Document) -> None:
@@ -161,7 +202,6 @@ def _coordinator(topology: Topology, layout: Layout, name: str) -> Document:
         layout.vms,
         token_files=False,
         guests=layout.guests,
-        shaping="rates",
     )
     number = list(layout.coordinators).index(name)
     spec = program_service(
@@ -189,6 +229,8 @@ def _node(topology: Topology, layout: Layout, name: str, dependencies: Sequence[
     health_check = port_check(layout.ports.migration)
     spec = program_service(topology, name, args, layout.nodes[name], health_check)
     spec["volumes"] += [f"{policy}:{policy}:ro" for policy in topology.policies]
+    if topology.userfaultfd:
+        spec["devices"] = [USERFAULTFD]
     return {
         **spec,
         "depends_on": {dependency: {"condition": "service_healthy"} for dependency in dependencies},
@@ -207,13 +249,10 @@ def program_service(
 
     `outside` maps non-topology networks, never shaped, to addresses.
     """
-    shaped = [item for at in addresses.items() for item in wires.shaping_args(topology, name, *at)]
-    root = {"user": "root", "cap_add": list(SHAPING_CAPABILITIES)} if shaped else {}
     return {
         **unprivileged_service(),
         "hostname": name,
-        "command": [SHAPER_MODULE, *shaped, "--", *command] if shaped else list(command),
-        **root,
+        "command": list(command),
         "networks": {
             net: {"ipv4_address": address} for net, address in {**addresses, **outside}.items()
         },
@@ -258,8 +297,8 @@ def _networks(topology: Topology) -> Document:
     for name, network in topology.networks.items():
         pool = {"subnet": str(network.subnet), "gateway": str(gateway(topology, name))}
         spec[name] = closed_network(pool)
-        if network.mtu is not None:
-            spec[name]["driver_opts"]["com.docker.network.driver.mtu"] = str(network.mtu)
+        if mtu := largest_mtu(topology, name):
+            spec[name]["driver_opts"]["com.docker.network.driver.mtu"] = str(mtu)
     subnet, _ = auxiliary_subnets(topology)
     pool = {"subnet": str(subnet), "gateway": str(subnet[1])}
     outside = {OPERATORS: {"ipam": {"config": [pool]}}}

@@ -28,7 +28,6 @@ from lab.containers.compose_yaml import Document
 from lab.deploy.applied import describe_problems, read_applied, write_held_back
 from lab.deploy.cluster_remedies import eviction
 from lab.deploy.remedy import ONLY_NEW_LAB
-from lab.net.compose.addressing import unsupported_links
 from lab.topology.changes import Change, Kind, compare, settings_of
 from lab.topology.marked_yaml import FILE_BYTES_MAX
 from lab.topology.topology import (
@@ -120,10 +119,6 @@ def hold_back(wanted: Topology, lab_folder: Path, remedies: Remedies | None = No
     lines = describe_problems(
         (change, remedies.get(change.path) or _why_held_back(change, made)) for change in changes
     )
-    lines += [
-        f"the delay, loss or half duplex of {link}: containers do not emulate them"
-        for link in unsupported_links(topology)
-    ]
     write_held_back(lab_folder, lines)
     if changes:
         replace_file(lab_folder / WANTED, dump_topology(wanted))

@@ -1,4 +1,4 @@
-"""The program of the first container: prepare the `shared_folder`, then wait to be stopped.
+"""The program of the first container: prepare the `shared_folder`, then run the `link_relay`.
 
 The other containers join its PID namespace, so no program of the lab runs when this one starts.
 """
@@ -16,8 +16,9 @@ from urllib.parse import urlsplit
 
 from lab.common.errors import LabError
 from lab.containers.complete_file import supervised_commands
-from lab.containers.compose_file import SECRET_FOLDER, WITNESS, witness_folder
+from lab.containers.compose_file import RELAY_MODULE, SECRET_FOLDER, WITNESS, witness_folder
 from lab.containers.edited_topology import IMAGE_FOLDER, hold_back, topology_to_start
+from lab.containers.guests import keep_running
 from lab.containers.record import empty_record, with_programs
 from lab.deploy import in_use
 from lab.deploy.applied import replace_topology
@@ -90,6 +91,7 @@ def main() -> None:
         prepare(topology, os.environ["HVLAB_API"])
     except LabError as error:
         sys.exit(f"hvlab: {error}")
+    keep_running((sys.executable, "-m", RELAY_MODULE, str(FOLDER)))
     # A shell needs far less memory to wait.
     os.execv("/bin/sh", ["sh", "-c", "trap 'exit 0' TERM; sleep infinity & wait"])
 

@@ -5,6 +5,7 @@ veth. So the packets are redirected into a veth pair, whose other end receives t
 interface's place.
 """
 
+import errno
 import socket
 import struct
 from typing import Any
@@ -14,9 +15,11 @@ from pyroute2.netlink import NLM_F_ACK, NLM_F_REQUEST
 from pyroute2.netlink.exceptions import NetlinkError
 from pyroute2.netlink.rtnl import RTM_SETLINK
 
+from lab.net.netns.nftables import DESTINATION_OFFSET, SOURCE_OFFSET
 from lab.net.netns.shaping import ETHERTYPE_IP
 
 INGRESS_HANDLE = 0xFFFF0000
+LAST_PRIORITY = 0xFFFF
 NETLINK_HEADER = struct.Struct("IHH8x")
 LINK_HEADER = struct.Struct("4xi8x")
 IFLA_AF_SPEC = 26
@@ -82,13 +85,40 @@ def _set_ipv4_option(index: int, option: int, value: int) -> None:
 
 def _redirect(kernel: Any, index: int, device: int) -> None:
     kernel.tc("replace", "ingress", index, INGRESS_HANDLE)
+    _add_filter(kernel, index, LAST_PRIORITY, ["0x0/0x0+0"], device)
+
+
+def intercept(index: int, priority: int, source: str, destination: str, device: int) -> None:
+    """Redirect an interface's packets between two addresses to `device` instead.
+
+    `priority` identifies the filter, and starts at 1.
+    """
+    keys = [
+        f"0x{socket.inet_aton(address).hex()}/0xffffffff+{offset}"
+        for address, offset in ((source, SOURCE_OFFSET), (destination, DESTINATION_OFFSET))
+    ]
+    with IPRoute() as kernel:
+        _add_filter(kernel, index, priority, keys, device)
+
+
+def stop_intercepting(index: int, priority: int) -> None:
+    with IPRoute() as kernel:
+        try:
+            kernel.tc("del-filter", index=index, parent=INGRESS_HANDLE, info=priority << 16)
+        except NetlinkError as error:
+            if error.code != errno.ENODEV:  # Docker has disconnected the network
+                raise
+
+
+def _add_filter(kernel: Any, index: int, priority: int, keys: list[str], device: int) -> None:
     kernel.tc(
         "add-filter",
         "u32",
         index,
         parent=INGRESS_HANDLE,
+        prio=priority,
         protocol=ETHERTYPE_IP,  # ARP must reach the interface that has asked
         target=1,
-        keys=["0x0/0x0+0"],
+        keys=keys,
         action={"kind": "mirred", "direction": "egress", "action": "redirect", "ifindex": device},
     )

@@ -1,25 +1,31 @@
-"""The rates, classes and link faults of one container, in its own network namespace.
+"""The link settings and link faults of one container, in its own network namespace.
 
 A Docker bridge is out of reach, so an `inbound_device` stands for the switch port and shapes what
-the container receives. Packets are dropped by their receiver, so that the sender sees no error.
-Only the VM switch has no supervisor to do that, so what a node sends to it is dropped by the node.
+the container receives. Packets are dropped and sent on a `detour` by their receiver, so that the
+sender sees no error. Only the VM switch cannot do that, so a node handles what it sends there.
 """
 
-from collections.abc import Callable, Sequence
+import contextlib
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from functools import partial
 
 from pyroute2 import IPRoute
 from pyroute2.netlink.exceptions import NetlinkError
 
-from lab.common.errors import LabError
+from lab.containers.detour import Detour, Route
 from lab.containers.guests import guest_networks
 from lab.containers.inbound_device import inbound_device, inbound_name
-from lab.net.fabric.layout import DEFAULT_PORTS
+from lab.net.compose.addressing import dump_links, largest_mtu
+from lab.net.fabric.layout import COMPOSE, DEFAULT_PORTS
 from lab.net.netns import nftables, provision
 from lab.net.netns.cuts import Cut, Rule, rules
+from lab.net.netns.relayed import relayed_faults, relayed_paths
 from lab.net.netns.shaping import Shape
-from lab.net.netns.wiring import link_shape
-from lab.topology.networks import addresses, hosts_on
+from lab.net.netns.wiring import link_shape, losses
+from lab.net.relay.faults import NetworkPath
+from lab.topology.fabric_support import DEFAULT_MTU, SETTINGS
+from lab.topology.networks import addresses, hosts_on, nic
 from lab.topology.topology import Topology
 from protocol.io.local_addresses import is_absent
 
@@ -27,10 +33,10 @@ from protocol.io.local_addresses import is_absent
 class Interfaces:
     """A host's interfaces. The methods block, and need a thread without an event loop."""
 
-    def __init__(self, topology: Topology, host: str, warn: Callable[[str], None]) -> None:
+    def __init__(self, topology: Topology, host: str, detour: Detour) -> None:
         self._topology = topology
         self._host = host
-        self._warn = warn
+        self._detour = detour
         self._own = {
             network: self._address(host, network)
             for network in topology.networks
@@ -43,21 +49,16 @@ class Interfaces:
         self._cuts: Sequence[Cut] = ()
 
     def configure(self, cuts: Sequence[Cut]) -> None:
-        """Apply the topology's rates with these faults. Raises LabError if the kernel cannot."""
+        """Apply the topology's links with these faults. Raises LabError if the kernel cannot."""
         self._cuts = cuts
-        try:
-            for network in self._topology.networks:
-                if interface := self._find(network):
-                    self._shape(network, interface, cuts)
-            wanted = tuple(filter(self._can_match, rules(cuts, DEFAULT_PORTS, self._address)))
-            if wanted != self._rules:
-                nftables.replace_in_host(wanted, self._towards_vm_switch(wanted))
-                self._rules = wanted
-        except NetlinkError as error:
-            raise LabError(
-                f"the host's kernel refused to change a link ({error}): it needs the modules "
-                "sch_htb, cls_u32, act_mirred and nf_tables"
-            ) from error
+        connected = {name: interface for name in self._own if (interface := self._find(name))}
+        for network, interface in connected.items():
+            self._set_mtu(network, interface[0])
+            self._shape(network, interface, cuts)
+        with _naming_modules("delay"):
+            self._divert(connected, cuts)
+        with _naming_modules("loss"):
+            self._filter(cuts)
 
     def reconfigure(self) -> None:
         """Apply the rates and the current faults to interfaces that Docker has connected since."""
@@ -107,20 +108,81 @@ class Interfaces:
             entries = list(kernel.get_addr(address=self._own[network]))
         return (entries[0]["index"], entries[0].get("label")) if entries else None
 
+    def _set_mtu(self, network: str, index: int) -> None:
+        """Docker gives each interface the MTU of its bridge."""
+        wanted = nic(self._topology, self._host, network).mtu or DEFAULT_MTU
+        if largest_mtu(self._topology, network) not in (None, wanted):
+            with IPRoute() as kernel:
+                kernel.link("set", index=index, mtu=wanted)
+
     def _shape(self, network: str, interface: tuple[int, str], cuts: Sequence[Cut]) -> None:
         index, name = interface
         for direction in ("out", "in"):
             shape = link_shape(self._topology, self._host, network, direction, cuts)
             if shape == self._shapes.get((index, direction)):
                 continue
-            try:
+            with _naming_modules("classes" if shape and shape.matches else "rate"):
                 provision.reshape(name if direction == "out" else inbound_device(index), shape)
-            except NetlinkError as error:
-                # A lab still starts on such a kernel, but a fault must have its effect.
-                if shape != link_shape(self._topology, self._host, network, direction, ()):
-                    raise
-                self._warn(
-                    f"{network}: the host's kernel cannot limit {direction}bound traffic ({error})"
-                )
-            else:
-                self._shapes[index, direction] = shape
+            self._shapes[index, direction] = shape
+
+    def _filter(self, cuts: Sequence[Cut]) -> None:
+        lossy = losses(self._topology)
+        wanted = tuple(
+            filter(self._can_match, rules((*cuts, *lossy), DEFAULT_PORTS, self._address))
+        )
+        wanted += tuple(
+            Rule(in_port=switch, share=loss.share)
+            for network, (host, switch) in self._vm_switches().items()
+            for loss in lossy
+            if (loss.host, loss.network) == (host, network)
+        )
+        if wanted != self._rules:
+            nftables.replace_in_host(wanted, self._towards_vm_switch(wanted))
+            self._rules = wanted
+
+    def _divert(self, connected: dict[str, tuple[int, str]], cuts: Sequence[Cut]) -> None:
+        switches = self._vm_switches()
+        routes: list[Route] = []
+        for path in relayed_paths(self._topology, cuts, DEFAULT_PORTS):
+            if path.network in connected and self._host in (path.sender, path.receiver):
+                routes += self._routes(path, connected[path.network], switches.get(path.network))
+        faults = relayed_faults(self._topology, cuts, DEFAULT_PORTS)
+        self._detour.configure(dump_links(self._topology), routes, faults)
+
+    def _routes(
+        self, path: NetworkPath, interface: tuple[int, str], vm_switch: tuple[str, str] | None
+    ) -> Iterator[Route]:
+        index, name = interface
+        own = self._own[path.network]
+        switch_host, switch = vm_switch or ("", "")
+        route = partial(Route, interface_index=index, path=path)
+        if path.sender == self._host and path.receiver == switch_host:
+            yield route(source=own, destination=switch, is_inbound=False, device=name)
+        if path.receiver == self._host:
+            inbound = partial(route, destination=own, is_inbound=True, device=inbound_device(index))
+            yield inbound(source=self._address(path.sender, path.network))
+            if path.sender == switch_host:
+                yield inbound(source=switch)
+
+    def _vm_switches(self) -> dict[str, tuple[str, str]]:
+        """Return, for each client network of a node, the VM switch's host and its address.
+
+        As on the other fabrics, the switch has the link of the network's first coordinator. If
+        there is none, it has that of another host.
+        """
+        switches = {}
+        for network, switch in guest_networks(self._topology).items():
+            members = hosts_on(self._topology, network)
+            coordinators = [name for name in self._topology.all_coordinators if name in members]
+            hosts = coordinators or [name for name in members if name != self._host]
+            if hosts and self._own.get(network) in switch.workers:
+                switches[network] = (hosts[0], switch.address)
+        return switches
+
+
+@contextlib.contextmanager
+def _naming_modules(setting: str) -> Iterator[None]:
+    try:
+        yield
+    except NetlinkError as error:
+        raise SETTINGS[setting].kernel_refusal(COMPOSE, error.args[-1]) from error

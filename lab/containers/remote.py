@@ -57,8 +57,6 @@ async def run_on_fabric(
     if fabric.name != COMPOSE:
         return await work(home, report)
     fabric.allocate(topology, home)
-    for warning in fabric.warnings(topology):
-        note(warning)
     with contextlib.ExitStack() as stack:
         folder = stack.enter_context(home.reserved(topology.name))
         lab = TemporaryLab(topology, folder, project=f"hvlab-run-{secrets.token_hex(4)}")

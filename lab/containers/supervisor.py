@@ -9,12 +9,10 @@ lend a `socket` for a measurement.
 
 import asyncio
 import contextlib
-import ctypes
 import hmac
 import json
 import math
 import os
-import pwd
 import signal
 import socket
 import subprocess
@@ -28,9 +26,10 @@ from typing import Any
 from lab.common.errors import LabError
 from lab.common.polling import Poll
 from lab.containers import console_socket, readiness
+from lab.containers.detour import Detour
 from lab.containers.interfaces import Interfaces
 from lab.containers.program_log import copy_output
-from lab.containers.wires import USER
+from lab.containers.wires import leave_root
 from lab.deploy import in_use
 from lab.deploy.shared_folder import (
     FOLDER,
@@ -58,18 +57,16 @@ STOP_TIMEOUT_S = 8.0
 EXIT_POLL_INTERVAL_S = 0.25
 NETWORK_POLL_INTERVAL_S = 1.0
 REQUEST_BYTES_MAX = 2**20
-PR_SET_KEEPCAPS = 8
-CAP_NET_ADMIN = 12
-CAPABILITY_VERSION = 0x20080522
 
 
 class Supervisor:
-    def __init__(self, lab: LabRecord, name: str, argv: Sequence[str]) -> None:
+    def __init__(self, lab: LabRecord, name: str, argv: Sequence[str], detour: Detour) -> None:
         self._lab = lab
         self._name = name
         self._argv = argv
         self._parts = in_use.parts_of_program(argv)
-        self._interfaces = Interfaces(load_topology(lab.topology_path), name, _warn)
+        self._detour = detour
+        self._interfaces = Interfaces(load_topology(lab.topology_path), name, detour)
         self._child: subprocess.Popen[bytes] | None = None
         self._process: Process | None = None
         self._starting = asyncio.Lock()
@@ -100,12 +97,15 @@ class Supervisor:
                 self._child.wait()
 
     async def _follow_networks(self) -> None:
-        """Shape a network that Docker reconnects, and say how to get a lost address back."""
+        """Shape a network that Docker reconnects, and say how to get a lost address back.
+
+        A relay that has started again gets this container's routes in the same way.
+        """
         before = None
         async for _ in Poll(math.inf, NETWORK_POLL_INTERVAL_S):
             absent = self._interfaces.absent_addresses()
             now = (absent, socket.if_nameindex())
-            if now == before:
+            if now == before and not self._detour.has_lost_relay:
                 continue
             before = now
             for network, address in absent.items():
@@ -210,29 +210,13 @@ def _warn(text: str) -> None:
     short_log.log(text, level="warning")
 
 
-def _drop_privileges() -> None:
-    """Become the unprivileged user with NET_ADMIN. Call it before any thread starts."""
-    libc = ctypes.CDLL(None, use_errno=True)
-    user = pwd.getpwnam(USER)
-    libc.prctl(PR_SET_KEEPCAPS, 1, 0, 0, 0)
-    os.setgroups([])
-    os.setgid(user.pw_gid)
-    os.setuid(user.pw_uid)
-    os.environ["HOME"] = user.pw_dir
-    header = (ctypes.c_uint32 * 2)(CAPABILITY_VERSION, 0)
-    # The effective and the permitted set. The inheritable one stays empty.
-    sets = (ctypes.c_uint32 * 6)(1 << CAP_NET_ADMIN, 1 << CAP_NET_ADMIN)
-    if libc.capset(header, sets):
-        raise LabError("the container lacks NET_ADMIN: generate the Compose file again")
-
-
 def _link_breakpoints(node_folder: Path) -> None:
     node_folder.mkdir(mode=0o700, parents=True, exist_ok=True)
     with contextlib.suppress(FileExistsError):
         (node_folder / BREAKPOINTS).symlink_to(FOLDER / BREAKPOINTS)
 
 
-async def _supervise(name: str, module_argv: Sequence[str]) -> None:
+async def _supervise(name: str, module_argv: Sequence[str], detour: Detour) -> None:
     task = asyncio.current_task()
     assert task is not None
     for number in (signal.SIGTERM, signal.SIGINT):
@@ -241,7 +225,7 @@ async def _supervise(name: str, module_argv: Sequence[str]) -> None:
     module_argv = module_argv or json.loads(command_path(FOLDER, name).read_bytes())
     if any(node.name == name for node in lab.nodes):
         _link_breakpoints(STATE / "nodes" / name)
-    await Supervisor(lab, name, [sys.executable, "-m", *module_argv]).run(_report_ready)
+    await Supervisor(lab, name, [sys.executable, "-m", *module_argv], detour).run(_report_ready)
 
 
 async def _report_ready() -> None:
@@ -254,9 +238,9 @@ def main(argv: Sequence[str]) -> None:
     module_argv = argv[2:]
     short_log.enable()
     try:
-        _drop_privileges()
+        detour = leave_root()
         with contextlib.suppress(asyncio.CancelledError):
-            asyncio.run(_supervise(name, module_argv))
+            asyncio.run(_supervise(name, module_argv, detour))
     except LabError as error:
         sys.exit(f"{name}: {error}")
 

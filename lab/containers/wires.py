@@ -1,61 +1,81 @@
-"""Apply traffic shaping to a container's interfaces, then exec its program.
+"""Apply a topology's links to a container that has no supervisor, then exec its program.
 
-`python -m lab.containers.wires ADDRESS=JSON ... -- agent --node ...` starts as root with NET_ADMIN
-and drops all privileges before the exec. Each interface shapes only outbound traffic.
+`python -m lab.containers.wires HOST -- agent --node ...` reads the links from $HVLAB_LINKS. It
+starts as root, and its program has no privilege.
 """
 
-import json
+import contextlib
+import ctypes
 import os
 import pwd
 import sys
+import time
 from collections.abc import Sequence
+from functools import partial
+from pathlib import Path
 from typing import NoReturn
 
-from lab.net.fabric.layout import DEFAULT_PORTS
-from lab.net.netns.shaping import Shape, shape
-from lab.topology.networks import Queue, nic
-from lab.topology.topology import Topology
+from lab.common.errors import LabError
+from lab.containers.compose_file import LINKS_VARIABLE, USERFAULTFD
+from lab.containers.detour import Detour
+from lab.containers.interfaces import Interfaces
+from lab.deploy.shared_folder import FOLDER
+from lab.net.compose import RELAY_SOCKET
+from lab.net.compose.addressing import load_links
+from lab.process.namespaces import run_in_thread
 
-MTU = 1500
 USER = "hvlab"
+POLL_INTERVAL_S = 1.0
+PR_SET_KEEPCAPS = 8
+CAP_NET_ADMIN = 12
+CAPABILITY_VERSION = 0x20080522
 
 
-def shaping_args(topology: Topology, host: str, network: str, address: str) -> tuple[str, ...]:
-    """Return the ADDRESS=JSON argument for a NIC, or nothing if it has no rate limit."""
-    wire = nic(topology, host, network)
-    if wire.rate is None:
-        return ()
-    classes = {
-        name: queue.model_dump(mode="json", exclude_defaults=True)
-        for name, queue in topology.networks[network].classes.items()
-    }
-    data = {"rate": wire.rate, "mtu": wire.mtu or MTU, "classes": classes}
-    return (f"{address}={json.dumps(data)}",)
+def leave_root() -> Detour:
+    """Open what needs root, and become the unprivileged user with only NET_ADMIN.
 
-
-def parse_shape(arg: str) -> tuple[str, Shape]:
-    """Parse an ADDRESS=JSON argument into the interface's address and shape."""
-    address, _, text = arg.partition("=")
-    data = json.loads(text)
-    queues = {name: Queue.model_validate(queue) for name, queue in data["classes"].items()}
-    return address, shape(data["rate"], queues, data["mtu"], DEFAULT_PORTS)
-
-
-def main(argv: Sequence[str]) -> NoReturn:
-    from pyroute2 import IPRoute
-
-    from lab.net.netns.provision import shape_interface
-
-    end = argv.index("--")
-    with IPRoute() as kernel:
-        for address, wanted in map(parse_shape, argv[:end]):
-            (interface,) = kernel.get_addr(address=address)
-            shape_interface(kernel, interface["index"], wanted)
+    Call it before any thread starts.
+    """
+    detour = Detour(FOLDER / RELAY_SOCKET)
+    with contextlib.suppress(FileNotFoundError):  # the topology has not asked for it
+        Path(USERFAULTFD).chmod(0o666)  # Docker has made this container a node of its own
+    libc = ctypes.CDLL(None, use_errno=True)
     user = pwd.getpwnam(USER)
+    libc.prctl(PR_SET_KEEPCAPS, 1, 0, 0, 0)
     os.setgroups([])
     os.setgid(user.pw_gid)
     os.setuid(user.pw_uid)
-    os.execv(sys.executable, [sys.executable, "-m", *argv[end + 1 :]])
+    os.environ["HOME"] = user.pw_dir
+    header = (ctypes.c_uint32 * 2)(CAPABILITY_VERSION, 0)
+    # The effective and the permitted set. The inheritable one stays empty.
+    sets = (ctypes.c_uint32 * 6)(1 << CAP_NET_ADMIN, 1 << CAP_NET_ADMIN)
+    if libc.capset(header, sets):
+        raise LabError("the container lacks NET_ADMIN: generate the Compose file again")
+    return detour
+
+
+def _keep_relay(detour: Detour, interfaces: Interfaces) -> NoReturn:
+    """Hold the connection to the relay, and renew it if the relay starts again."""
+    while True:
+        time.sleep(POLL_INTERVAL_S)
+        if detour.has_lost_relay:
+            with contextlib.suppress(LabError):
+                run_in_thread(interfaces.reconfigure)
+
+
+def main(argv: Sequence[str]) -> NoReturn:
+    host = argv[0]
+    try:
+        if LINKS_VARIABLE not in os.environ:
+            raise LabError(f"the container lacks {LINKS_VARIABLE}: generate the Compose file again")
+        detour = leave_root()
+        interfaces = Interfaces(load_links(os.environ.pop(LINKS_VARIABLE)), host, detour)
+        run_in_thread(partial(interfaces.configure, ()))
+    except LabError as error:
+        sys.exit(f"hvlab: {error}")
+    if detour.is_used and os.fork() == 0:
+        _keep_relay(detour, interfaces)
+    os.execv(sys.executable, [sys.executable, "-m", *argv[2:]])
 
 
 if __name__ == "__main__":

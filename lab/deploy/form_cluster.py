@@ -62,8 +62,6 @@ async def bring_up(
         san = "" if topology.san is None else "a SAN, "
         nodes = _several(len(topology.nodes), "node")
         note(f"{topology.name}: starting {san}{coordinators} and {nodes}")
-        for remark in networks.warnings(topology):
-            note(remark)
         if overload is not None:
             note(f"{topology.name}: {overload.message}")
 

@@ -279,7 +279,6 @@ LIVE_FAULTS: dict[str, LiveFault] = {
         RELAY,
         impact=impact.LOSES_ANY,
         is_gradual=True,
-        works_in_compose=False,
         menu=MenuEntry(
             label="Delay by 50 ms",
             effect="Delays the packets of {} by 50 ms.",

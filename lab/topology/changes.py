@@ -87,6 +87,7 @@ _KINDS = {
             "san.luns.* added",
             "san.networks",
             "sites.* added",
+            "userfaultfd",
         ),
         Kind.START,
     ),

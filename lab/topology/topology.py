@@ -320,6 +320,11 @@ class Topology(Part):
         description="Route unshaped loopback networks through the relay too, so that faults can "
         "be injected.",
     )
+    userfaultfd: bool = Field(
+        default=False,
+        description="In containers, give the nodes /dev/userfaultfd, which post-copy needs.",
+        exclude_if=operator.not_,
+    )
     winrm: bool = Field(
         default=False,
         description="Give each node a WinRM endpoint on loopback: a shell with the rights of the "

@@ -6,21 +6,13 @@ This is no part of parsing, because the topology of an existing lab may have any
 from collections.abc import Iterator
 
 from lab.common.errors import NotEmulated
-from lab.topology.networks import hosts_on, nic
+from lab.topology.fabric_support import fabric_refusals
 from lab.topology.topology import Topology
 from protocol.vm_settings.adapter_list import ADAPTER_SETTINGS
 from protocol.vm_settings.setting import unemulated_changes
 from protocol.vm_settings.table import SETTINGS
-from protocol.vm_settings.unemulated import Unemulated
 from protocol.windows.personalities import Personality
 from protocol.workload import find_unused_option
-
-LOOPBACK_MTU = 1500
-_NO_MTU = Unemulated(
-    f"the loopback fabric counts all packets as {LOOPBACK_MTU} bytes",
-    "remove it, or use --fabric netns",
-    is_harmless=lambda mtu: mtu == LOOPBACK_MTU,
-)
 
 
 def require_emulated(topology: Topology, fabric: str, stored: Topology | None = None) -> None:
@@ -41,11 +33,7 @@ def _refusals(topology: Topology, fabric: str) -> Iterator[str]:
             for message in unemulated_changes(ADAPTER_SETTINGS, dict(adapter)):
                 yield f"vms.{name}.adapters: {message}"
     yield from _property_refusals(topology)
-    for network in topology.networks if fabric == "loopback" else ():
-        for host in hosts_on(topology, network):
-            mtu = nic(topology, host, network).mtu
-            if mtu and (message := _NO_MTU.refusal("mtu", mtu)):
-                yield f"networks.{network}: {message}"
+    yield from fabric_refusals(topology, fabric)
 
 
 def _property_refusals(topology: Topology) -> Iterator[str]:

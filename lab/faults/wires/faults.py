@@ -18,13 +18,13 @@ from lab.net.netns import records
 from lab.net.netns import relayed as detours
 from lab.net.netns.cuts import Cut, Direction, host_cuts, spare_tunnels, with_cut
 from lab.net.netns.plan import hosts
-from lab.net.netns.shaping import RATE_MIN
 from lab.net.relay.client import request_relay
 from lab.net.relay.faults import Fault, classes_of, dump, faults_of
 from lab.net.relay.plan import Listener, load
 from lab.net.vmswitch import control
 from lab.net.vmswitch.config import container_folder
 from lab.process.home import Home, LabRecord, locked
+from lab.topology.fabric_support import KERNEL_RATE_MIN
 from lab.topology.marked_yaml import did_you_mean
 from lab.topology.networks import CLASSES, hosts_on
 from lab.topology.topology import load_topology
@@ -104,10 +104,10 @@ def build_slowdowns(
     """Return faults that limit the rate of these links, add a delay, or both, as separate
     faults.
     """
-    if _has_rules(record) and host_cuts(where) and 0 < rate_bytes_per_s < RATE_MIN:
+    if _has_rules(record) and host_cuts(where) and 0 < rate_bytes_per_s < KERNEL_RATE_MIN:
         raise LabError(
             f"{exact_bit_rate(rate_bytes_per_s)} is below the minimum rate of this fabric: "
-            f"choose at least {exact_bit_rate(RATE_MIN)}"
+            f"choose at least {exact_bit_rate(KERNEL_RATE_MIN)}"
         )
     rates = [replace(cut, rate_bytes_per_s=rate_bytes_per_s) for cut in where if rate_bytes_per_s]
     return (*rates, *(replace(cut, delay_s=delay_s) for cut in where if delay_s))
@@ -187,11 +187,6 @@ def check_applicable(record: LabRecord, cuts: tuple[Cut, ...]) -> None:
     cuts = host_cuts(cuts)
     if not cuts:
         return
-    if record.fabric == SUPERVISED and any(map(detours.is_relayed, cuts)):
-        raise LabError(
-            "a delay, or a rate for one peer, needs the relay, which traffic between containers "
-            "does not pass: limit the rate of the whole link, or use hvlab up --relay"
-        )
     if not _has_rules(record):
         relayed = record.relays[0].networks
         if direct := [cut.network for cut in cuts if cut.network not in relayed]:

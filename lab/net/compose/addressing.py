@@ -5,41 +5,36 @@ from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
 from typing import Any
 
+import yaml
+
 from lab.common.errors import LabError
 from lab.net.fabric.layout import DEFAULT_PORTS, Layout
-from lab.topology.networks import Wire, addresses, hosts_on, nic
+from lab.topology.fabric_support import DEFAULT_MTU
+from lab.topology.networks import addresses, hosts_on, nic
 from lab.topology.san import SAN
-from lab.topology.topology import Topology
+from lab.topology.topology import Topology, topology_data
 
 STATE = Path("/var/lib/hvlab")
 """The mount point of each container's volume."""
 
-
-def unsupported_reason(topology: Topology) -> str | None:
-    """Return why the topology cannot run in containers, or None if it can."""
-    if topology.san is not None and topology.san.chap is not None:
-        return (
-            "the SAN's CHAP secret would be written to the compose file: remove chap from the "
-            "topology"
-        )
-    return None
+LINK_KEYS = ("name", "networks", "nodes", "sites", "coordinator", "coordinators", "san")
 
 
-def unsupported_links(topology: Topology) -> tuple[str, ...]:
-    """Return the networks and sites whose settings a compose file cannot reproduce.
+def dump_links(topology: Topology) -> str:
+    """Return the part of the topology that determines its hosts' addresses and links, as YAML."""
+    data = {key: value for key, value in topology_data(topology).items() if key in LINK_KEYS}
+    return yaml.safe_dump(data, sort_keys=False)
 
-    It supports rates and traffic classes, but not delay, jitter, loss, half duplex or WAN links.
-    """
 
-    def needs_netem(network: str) -> bool:
-        nics = (nic(topology, host, network) for host in hosts_on(topology, network))
-        half = topology.networks[network].duplex == "half"
-        return half or any(
-            interface.delay or interface.jitter or interface.loss for interface in nics
-        )
+def load_links(text: str) -> Topology:
+    """Read the result of `dump_links`. It is no whole topology, so it gets no cross-checks."""
+    return Topology.model_validate(yaml.safe_load(text))
 
-    wan_sites = (name for name, site in topology.sites.items() if site.wan != Wire())
-    return (*filter(needs_netem, topology.networks), *wan_sites)
+
+def largest_mtu(topology: Topology, network: str) -> int | None:
+    """Return the MTU of a network's bridge, or None if the topology leaves all MTUs to Docker."""
+    mtus = [nic(topology, host, network).mtu for host in hosts_on(topology, network)]
+    return max(mtu or DEFAULT_MTU for mtu in mtus) if any(mtus) else None
 
 
 def closed_network(pool: dict[str, str]) -> dict[str, Any]:

@@ -4,14 +4,15 @@ import contextlib
 import shutil
 from dataclasses import dataclass
 
-from lab.common.errors import LabError, LabRunning, TopologyError
+from lab.common.errors import LabError, LabRunning
 from lab.net.compose import engine
-from lab.net.compose.addressing import build_layout, unsupported_links, unsupported_reason
+from lab.net.compose.addressing import build_layout
 from lab.net.compose.docker import LAB_LABEL, list_labelled, remove
 from lab.net.fabric.layout import COMPOSE, Layout
 from lab.process.home import Home
 from lab.process.procfs import machine_memory_bytes
 from lab.topology.checks import check_machine
+from lab.topology.fabric_support import require_supported
 from lab.topology.topology import Topology
 from protocol.units import plural
 
@@ -22,16 +23,9 @@ class ComposeFabric:
 
     name: str = COMPOSE
 
-    def warnings(self, topology: Topology) -> tuple[str, ...]:
-        return tuple(
-            f"containers do not emulate the delay, loss or half duplex of {link}"
-            for link in unsupported_links(topology)
-        )
-
     def allocate(self, topology: Topology, home: Home) -> Layout:
         """Check the preconditions and return the layout. Compose creates the networks later."""
-        if reason := unsupported_reason(topology):
-            raise TopologyError(f"{topology.name} cannot run in containers: {reason}")
+        require_supported(topology, COMPOSE)
         if refusal := check_machine(topology, machine_memory_bytes()):
             raise LabError(refusal)
         return build_layout(topology)

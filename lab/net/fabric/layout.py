@@ -6,13 +6,11 @@ from typing import TYPE_CHECKING, Protocol
 
 from lab.net.vmswitch.config import GuestNetwork
 from lab.process.home import Home
+from lab.topology.constants import COMPOSE as COMPOSE
 from lab.topology.constants import SAN
 
 if TYPE_CHECKING:
     from lab.topology.topology import Topology
-
-COMPOSE = "compose"
-"""The name of the fabric that runs programs as containers."""
 
 SUPERVISED = "supervised"
 """The fabric in the record of a lab of `docker compose up`, as its own containers see it."""
@@ -123,9 +121,6 @@ class Fabric(Protocol):
 
     @property
     def name(self) -> str: ...
-
-    def warnings(self, topology: "Topology") -> tuple[str, ...]:
-        """Return one warning for each part of `topology` that this fabric accepts but ignores."""
 
     def allocate(self, topology: "Topology", home: Home) -> Layout:
         """Create the networks of `topology`. On LabError, nothing has been created."""

@@ -121,9 +121,6 @@ class Loopback:
     ports: Ports = DEFAULT_PORTS
     name: str = "loopback"
 
-    def warnings(self, topology: Topology) -> tuple[str, ...]:
-        return ()
-
     def allocate(self, topology: Topology, home: Home) -> Layout:
         """Reserve a second octet that no other lab uses and on which every port is free.
 

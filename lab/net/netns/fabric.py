@@ -9,12 +9,12 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from lab.common.errors import LabError, TopologyError
+from lab.common.errors import LabError
 from lab.net.fabric.layout import DEFAULT_PORTS, Layout, Ports
 from lab.net.netns import records
 from lab.net.netns.cuts import Rule
 from lab.net.netns.naming import Names, tags
-from lab.net.netns.plan import Plan, layout_of, plan, unsupported_reason
+from lab.net.netns.plan import Plan, layout_of, plan
 from lab.net.netns.wiring import link_config
 from lab.net.relay.plan import RELAY
 from lab.process.home import Home, find_record
@@ -42,12 +42,7 @@ class NetnsFabric:
     ports: Ports = DEFAULT_PORTS
     name: str = "netns"
 
-    def warnings(self, topology: Topology) -> tuple[str, ...]:
-        return ()
-
     def allocate(self, topology: Topology, home: Home) -> Layout:
-        if reason := unsupported_reason(topology):
-            raise TopologyError(reason)
         if missing := missing_capabilities():
             raise LabError(
                 f"the netns fabric needs {' and '.join(missing)}: run as root, pass --rootless, "

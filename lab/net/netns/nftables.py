@@ -1,6 +1,5 @@
 """Install nftables rules in a lab's switch, atomically and synchronously, through netlink."""
 
-import contextlib
 import dataclasses
 import socket
 import struct
@@ -8,24 +7,26 @@ from collections.abc import Sequence
 from typing import Any
 
 from pyroute2.netlink import NLM_F_ACK, NLM_F_APPEND, NLM_F_CREATE, NLM_F_REQUEST
-from pyroute2.netlink.exceptions import NetlinkError
 from pyroute2.netlink.nfnetlink import NFNL_SUBSYS_NFTABLES, nfgen_msg
 from pyroute2.netlink.nfnetlink.nftsocket import (
     NFPROTO_BRIDGE,
     NFPROTO_IPV4,
     NFPROTO_NETDEV,
     NFT_MSG_DELRULE,
+    NFT_MSG_DELTABLE,
     NFT_MSG_NEWCHAIN,
     NFT_MSG_NEWRULE,
+    NFT_MSG_NEWTABLE,
     nft_chain_msg,
     nft_contains_expr,
     nft_rule_msg,
+    nft_table_msg,
 )
 from pyroute2.nftables.expressions import genex, verdict
 from pyroute2.nftables.main import NFTables
 
 from lab.net.netns.cuts import Rule
-from lab.net.vmswitch.forwarding import ARP
+from lab.net.vmswitch.forwarding import ARP, IPV4
 from lab.process.namespaces import run_in_namespace
 
 TABLE, CHAIN = "hvlab", "wires"
@@ -135,12 +136,34 @@ def divert(ports: Sequence[str], towards: int) -> None:
 
     Replaces any earlier redirection. Applies to the current namespace.
     """
+    _divert(ports, [_meta(META_MARK, UNEQUAL, bytes(4))], towards)
+
+
+def divert_by_address(
+    devices: Sequence[str], addresses: Sequence[tuple[str, str]], towards: int, except_mark: int
+) -> None:
+    """Like `divert`, for the IP packets from and to these addresses, unless they have the mark."""
+    is_ip = _meta(META_ETHERTYPE, EQUAL, IPV4)
+    is_new = _meta(META_MARK, UNEQUAL, struct.pack("=I", except_mark))
+    matches = [
+        [
+            *is_ip,
+            *is_new,
+            *_match_address(SOURCE_OFFSET, source),
+            *_match_address(DESTINATION_OFFSET, destination),
+        ]
+        for source, destination in addresses
+    ]
+    _divert(devices, matches, towards)
+
+
+def _divert(devices: Sequence[str], matches: Sequence[list[Any]], towards: int) -> None:
     location = [("NFTA_RULE_TABLE", REDIRECT_TABLE), ("NFTA_RULE_CHAIN", CHAIN)]
-    devices = [("NFTA_DEVICE_NAME", port) for port in ports]
+    names = [("NFTA_DEVICE_NAME", device) for device in dict.fromkeys(devices)]
     hook = [
         ("NFTA_HOOK_HOOKNUM", HOOK_EGRESS),
         ("NFTA_HOOK_PRIORITY", 0),
-        ("NFTA_HOOK_DEVS", {"attrs": devices}),
+        ("NFTA_HOOK_DEVS", {"attrs": names}),
     ]
     chain = [
         ("NFTA_CHAIN_TABLE", REDIRECT_TABLE),
@@ -149,18 +172,22 @@ def divert(ports: Sequence[str], towards: int) -> None:
         ("NFTA_CHAIN_POLICY", ACCEPT),
         ("NFTA_CHAIN_HOOK", {"attrs": hook}),
     ]
-    items = [
-        *_meta(META_MARK, UNEQUAL, bytes(4)),
-        _load_immediate(towards),
-        genex("fwd", {"sreg_dev": REGISTER}),
+    forward = [_load_immediate(towards), genex("fwd", {"sreg_dev": REGISTER})]
+    family = NFPROTO_NETDEV
+    create = NLM_F_ACK | NLM_F_CREATE
+    table = [("NFTA_TABLE_NAME", REDIRECT_TABLE)]
+    messages = [
+        _message(family, nft_table_msg, NFT_MSG_NEWTABLE, create, table),  # so that it exists
+        _message(family, nft_table_msg, NFT_MSG_DELTABLE, NLM_F_ACK, table),
     ]
-    family, flags = NFPROTO_NETDEV, NLM_F_ACK | NLM_F_CREATE
-    new_chain = _message(family, nft_chain_msg, NFT_MSG_NEWCHAIN, flags, chain)
+    if matches:
+        messages += [
+            _message(family, nft_table_msg, NFT_MSG_NEWTABLE, create, table),
+            _message(family, nft_chain_msg, NFT_MSG_NEWCHAIN, create, chain),
+            *(_new_rule_message(family, location, [*match, *forward]) for match in matches),
+        ]
     with NFTables(nfgen_family=family) as nftables:
-        with contextlib.suppress(NetlinkError):  # the table usually does not exist
-            nftables.table("del", name=REDIRECT_TABLE)
-        nftables.table("add", name=REDIRECT_TABLE)
-        _commit(nftables, new_chain, _new_rule_message(family, location, items))
+        _commit(nftables, *messages)
 
 
 def _nftables() -> Any:

@@ -14,7 +14,6 @@ from lab.net.vmswitch.config import GuestNetwork
 from lab.topology.networks import addresses, hosts_on, nic
 from lab.topology.san import SAN
 from lab.topology.topology import Topology
-from protocol.units import exact_bit_rate
 
 MTU = 1500
 OPERATORS_PREFIX = 24
@@ -36,9 +35,6 @@ class Nic:
     bridge: str
     shape: Shape | None = None
     """Applies to both ends; None for no rate limit."""
-
-    loss: float = 0.0
-    """The fraction of the host's outbound packets to drop."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -70,26 +66,6 @@ def hosts(topology: Topology) -> tuple[str, ...]:
     """Return the hosts that get a namespace. Their order determines the port numbers."""
     san = () if topology.san is None else (SAN,)
     return (*topology.nodes, *topology.all_coordinators, *san)
-
-
-def unsupported_reason(topology: Topology) -> str | None:
-    """Return why this fabric cannot implement the topology, or None if it can."""
-    for name, network in topology.networks.items():
-        if network.duplex == "half":
-            return _unsupported(f"network {name!r}", "half duplex")
-        for host in hosts_on(topology, name):
-            wire = nic(topology, host, name)
-            subject = f"the NIC of {host!r} on {name!r}"
-            if wire.rate is not None and wire.rate > RATE_MAX:
-                return _unsupported(subject, f"rates above {exact_bit_rate(RATE_MAX)}")
-    return None
-
-
-def _unsupported(subject: str, feature: str) -> str:
-    return (
-        f"{subject}: the netns fabric does not support {feature}; use --fabric loopback, or "
-        "remove the setting"
-    )
 
 
 def port_of(topology: Topology, host: str, network: str) -> str:
@@ -160,7 +136,6 @@ def _nics_by_network(
                     port=port_of(topology, host, network),
                     bridge=network,
                     shape=shaped,
-                    loss=wire.loss or 0.0,
                 )
             )
         yield network, nics

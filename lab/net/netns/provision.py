@@ -19,6 +19,7 @@ from lab.net.netns.shaping import (
     MINORS,
     PACKET_MAX,
     ROOT_MINOR,
+    TCP_BUFFER_BYTES_MAX,
     Match,
     Shape,
 )
@@ -38,9 +39,6 @@ ROOT = 0x10000
 
 QUEUE_HANDLE = 0x1000
 NO_IPV6 = ("all", "default")
-
-TCP_BUFFER_BYTES_MAX = 32 << 20
-"""Linux's default of 4 MiB limits a stream to about 450 Mbit/s at a round trip of 50 ms."""
 
 
 def create(plan: Plan) -> None:

@@ -1,13 +1,14 @@
-"""Divert marked frames to the relay with a veth pair and a rule. Runs in the switch namespace."""
+"""Divert marked frames to the relay with a veth pair and a rule."""
 
 import errno
 
 from pyroute2 import IPRoute
 from pyroute2.netlink.exceptions import NetlinkError
 
-from lab.common.errors import LabError
 from lab.net.netns import nftables
 from lab.process.namespaces import run_in_thread
+from lab.topology.constants import NETNS
+from lab.topology.fabric_support import SETTINGS
 
 
 def create_veth_pair(end: str, other: str, mtu: int) -> None:
@@ -38,7 +39,4 @@ def divert(ports: tuple[str, ...], towards: str) -> None:
     except NetlinkError as exc:
         if exc.code not in (errno.EOPNOTSUPP, errno.ENOENT):
             raise
-        raise LabError(
-            "this kernel cannot redirect frames: delays on the netns fabric need Linux 5.16 with "
-            "NFT_FWD_NETDEV and NETFILTER_EGRESS; use --fabric loopback"
-        ) from exc
+        raise SETTINGS["delay"].kernel_refusal(NETNS, exc.args[-1]) from exc

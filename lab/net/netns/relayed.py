@@ -1,7 +1,7 @@
 """Decide which paths are diverted through the relay, and the marks that identify their frames.
 
 The kernel handles rate limits, cuts and loss. The relay adds what not every kernel supports, mainly
-delay, and rate limits between two specific hosts. All other frames stay in the kernel.
+delay, half duplex, and rate limits between two specific hosts. All other frames stay in the kernel.
 """
 
 from collections.abc import Iterable, Mapping
@@ -17,28 +17,29 @@ from lab.net.relay.plan import Listener
 from lab.topology.networks import TrafficClass
 from lab.topology.topology import Topology
 
-KERNEL_SETTINGS = {"rate": None, "loss": None}
-"""Overrides that clear the NIC settings that the kernel implements."""
-
 SENDER_SHIFT = 16
 
 
 def relay_topology(topology: Topology) -> Topology:
-    """Return the topology without the link settings that the kernel implements."""
-    networks = {
-        name: network.model_copy(update={**KERNEL_SETTINGS, "classes": {}})
-        for name, network in topology.networks.items()
-    }
-    nodes = {
-        name: node.model_copy(
-            update={
-                "networks": {on: nic.model_copy(update=KERNEL_SETTINGS) for on, nic in nics.items()}
-            }
-        )
-        if isinstance(nics := node.networks, Mapping)
-        else node
-        for name, node in topology.nodes.items()
-    }
+    """Return the topology without the link settings that the kernel implements.
+
+    The kernel limits each direction by itself, so the relay also needs the rates and classes of a
+    half-duplex network.
+    """
+    networks = {}
+    cleared: dict[str, dict[str, None]] = {}
+    for name, network in topology.networks.items():
+        if network.duplex == "half":
+            cleared[name] = {"loss": None}
+            networks[name] = network.model_copy(update=cleared[name])
+        else:
+            cleared[name] = {"loss": None, "rate": None}
+            networks[name] = network.model_copy(update={**cleared[name], "classes": {}})
+    nodes = dict(topology.nodes)
+    for name, node in topology.nodes.items():
+        if isinstance(node.networks, Mapping):
+            nics = {on: nic.model_copy(update=cleared[on]) for on, nic in node.networks.items()}
+            nodes[name] = node.model_copy(update={"networks": nics})
     return topology.model_copy(update={"networks": networks, "nodes": nodes})
 
 
@@ -51,6 +52,15 @@ def faults(cuts: Iterable[Cut], ports: Ports) -> list[Fault]:
     """Convert cuts to per-path faults, whether the kernel or the relay implements them."""
     known = class_listeners(ports)
     return [fault for cut in cuts for fault in faults_of(cut, known)]
+
+
+def relayed_faults(topology: Topology, cuts: Iterable[Cut], ports: Ports) -> list[Fault]:
+    """Return the faults for the relay. They include any rate that two directions have to share."""
+
+    def is_shared_rate(cut: Cut) -> bool:
+        return cut.slowdown == "rate" and topology.networks[cut.network].duplex == "half"
+
+    return faults((cut for cut in cuts if is_relayed(cut) or is_shared_rate(cut)), ports)
 
 
 def class_listeners(ports: Ports) -> list[Listener]:
@@ -66,7 +76,7 @@ def class_listeners(ports: Ports) -> list[Listener]:
 def relayed_paths(topology: Topology, cuts: Iterable[Cut], ports: Ports) -> tuple[NetworkPath, ...]:
     """Return the paths that must go through the relay."""
     wires = NetworkModel(relay_topology(topology))
-    wires.set_faults(faults(filter(is_relayed, cuts), ports), 0.0)
+    wires.set_faults(relayed_faults(topology, cuts, ports), 0.0)
     return tuple(
         path for path in wires.paths() if not all(link.is_clean for link in wires.links(path))
     )

@@ -8,19 +8,15 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from lab.net.fabric.layout import Ports
+from lab.topology.fabric_support import KERNEL_RATE_MAX
 from lab.topology.networks import PRIORITY_MAX, Queue, TrafficClass, effective_classes
 
 ICMP = 1
 TCP, UDP = 6, 17
 ETHERTYPE_IP, ETHERTYPE_ARP = 0x0800, 0x0806
-RATE_MAX = 34 * 10**9 // 8
-"""Bytes per second: the highest rate that fits HTB's netlink interface."""
-
+RATE_MAX = KERNEL_RATE_MAX
 BURST_S_MAX = 250
-"""The longest burst, in seconds at its rate, that fits that interface."""
-
-RATE_MIN = 250
-"""Bytes per second: the lowest rate at which a burst of the largest packets still fits."""
+"""The longest burst, in seconds at its rate, that fits HTB's netlink interface."""
 
 PACKET_MAX = 65536
 """The largest unsegmented (GSO) packet, in bytes."""
@@ -37,6 +33,9 @@ PACKET_S = 0.0005
 
 BURST_S = 0.001
 """The burst allowed after an idle period, as transmission time. Timers are no more precise."""
+
+TCP_BUFFER_BYTES_MAX = 32 << 20
+"""Linux's default of 4 MiB limits a stream to about 450 Mbit/s at a round trip of 50 ms."""
 
 QUEUE_S = 0.05
 QUEUE_PACKETS_MIN = 128

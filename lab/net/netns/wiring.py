@@ -6,10 +6,11 @@ from dataclasses import dataclass
 from lab.net.fabric.layout import DEFAULT_PORTS, Ports
 from lab.net.netns.cuts import TUNNEL_MARK, Cut, Rule, TunnelSparingCut, rules
 from lab.net.netns.plan import MTU, Plan, fastest_rate_on, layout_of, port_of
-from lab.net.netns.relayed import faults, is_relayed, relayed_paths
+from lab.net.netns.relayed import faults, relayed_faults, relayed_paths
 from lab.net.netns.relayed import rules as detour_rules
 from lab.net.netns.shaping import RATE_MAX, TCP, Shape, shape
 from lab.net.relay.faults import Fault, NetworkPath, nic_limits
+from lab.topology.networks import hosts_on
 from lab.topology.networks import nic as nic_settings
 from lab.topology.topology import Topology
 
@@ -44,7 +45,7 @@ def link_config(
 ) -> LinkConfig:
     cuts = tuple(cuts)
     relayed = relayed_paths(topology, cuts, ports)
-    filtered = (*cuts, *losses(net_plan))
+    filtered = (*cuts, *losses(topology))
     filters = rules(filtered, ports, lambda host, network: port_of(topology, host, network))
     if marking := dict.fromkeys(_mark_tunnels(topology, net_plan, cuts, ports)):
         # A packet that kept the mark would be diverted to the relay.
@@ -53,7 +54,7 @@ def link_config(
         rules=(*filters, *detour_rules(topology, relayed)),
         shapes=dict(_shapes(topology, net_plan, cuts, ports)),
         detours=relayed,
-        faults=tuple(faults(filter(is_relayed, cuts), ports)),
+        faults=tuple(relayed_faults(topology, cuts, ports)),
     )
 
 
@@ -76,12 +77,13 @@ def _mark_tunnels(
         yield Rule(in_port=switch_port, arp_addresses=(switch, node), mark=TUNNEL_MARK)
 
 
-def losses(net_plan: Plan) -> tuple[Cut, ...]:
+def losses(topology: Topology) -> tuple[Cut, ...]:
     """Return the topology's own packet loss as outbound cuts."""
     return tuple(
-        Cut(host=nic.host, network=nic.network, way="out", share=nic.loss)
-        for nic in net_plan.nics
-        if nic.loss
+        Cut(host=host, network=network, way="out", share=loss)
+        for network in topology.networks
+        for host in hosts_on(topology, network)
+        if (loss := nic_settings(topology, host, network).loss)
     )
 
 

@@ -16,6 +16,7 @@ VNET_HEADER = struct.Struct("=BBHHHH")
 
 NEEDS_CHECKSUM = 1
 ETHERNET_BYTES = 14
+ADDRESSES_OFFSET = ETHERNET_BYTES + 12
 PORTS_OFFSET = ETHERNET_BYTES + 20
 FIXED = struct.Struct(">12xHB8xB")
 """Ethernet and IP header fields: ethertype, version and header length, transport."""
@@ -46,6 +47,11 @@ class VnetHeader:
             return 0
         segments = -(-(frame_bytes - SEGMENT_HEADERS_BYTES) // self.segment_bytes)
         return max(0, segments - 1) * SEGMENT_HEADERS_BYTES
+
+
+def ip_addresses(frame: bytes) -> bytes:
+    """Return the source address of an IP packet, followed by its destination."""
+    return frame[ADDRESSES_OFFSET:PORTS_OFFSET]
 
 
 def classify(frame: bytes, class_by_port: ClassByPort) -> TrafficClass:

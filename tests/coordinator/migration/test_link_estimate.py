@@ -106,7 +106,6 @@ def test_lower_of_limit_and_link_applies():
 def test_only_settings_that_take_effect_count():
     link = "rate: 100Mbit/s, delay: 5ms, loss: 1%"
 
-    assert rate(cluster(link, b="site: far", shaping="rates")) == pytest.approx(100 * MBIT)
     assert rate(cluster(link, shaping="none")) == DEFAULT_THROUGHPUT.likely
 
 

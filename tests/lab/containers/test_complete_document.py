@@ -145,7 +145,10 @@ def test_node_named_console_is_refused_only_with_the_console():
 def test_no_container_can_control_the_host():
     for service in interpolated(SHIPPED)["services"].values():
         assert service["cap_drop"] == ["ALL"]
-        assert set(service.get("cap_add", ())) <= {"NET_ADMIN", "SETGID", "SETUID", "KILL"}
+        is_supervisor = service.get("command", [""])[0] == "lab.containers.supervisor"
+        allowed = {"NET_ADMIN", "NET_RAW", "SETGID", "SETUID", "KILL"} if is_supervisor else set()
+        assert set(service.get("cap_add", ())) <= allowed
+        assert "devices" not in service
         assert "privileged" not in service
         assert service.get("pid") in (None, "service:lab_folder")
 

@@ -6,14 +6,10 @@ import yaml
 from typer.testing import CliRunner
 
 from lab.commands.program import program
-from lab.common.errors import LabError
 from lab.containers.complete_file import compose_text
-from lab.containers.compose_file import document
+from lab.containers.compose_file import document, plain_document
 from lab.containers.stores import NETWORK
-from lab.containers.wires import parse_shape, shaping_args
 from lab.deploy.san import lun_ids
-from lab.net.fabric.layout import DEFAULT_PORTS
-from lab.net.netns.shaping import shape
 from lab.topology.topology import builtin, builtin_names, load_topology, parse_topology
 
 ROOT = Path(__file__).parent.parent.parent.parent
@@ -118,23 +114,43 @@ def test_a_node_is_only_on_its_own_networks() -> None:
     assert "wan=" not in " ".join(made["two"]["command"])
 
 
-def test_only_nodes_with_rate_limits_get_network_capabilities() -> None:
-    slow = SMALL.replace("one: ", "one: {networks: {lan: , wan: {rate: 100Mbit/s}}}")
-    made = document(parse_topology(slow))["services"]
+def test_plain_file_without_link_settings_has_no_capabilities() -> None:
+    made = plain_document(parse_topology(SMALL.replace(", loss: 1%", "")))["services"]
 
-    assert [name for name, service in made.items() if "cap_add" in service] == ["one"]
-    begins, wire, end, *program = made["one"]["command"]
-    assert (begins, end, program[0]) == ("lab.containers.wires", "--", "agent")
-    assert parse_shape(wire) == ("10.0.2.1", shape(12_500_000, {}, 1500, DEFAULT_PORTS))
+    assert not any("cap_add" in service for service in made.values())
 
 
-def test_shaping_args_carry_the_topologys_traffic_classes() -> None:
-    topology = builtin("one-wire")
-    (word,) = shaping_args(topology, "node2", "lan", "10.0.1.2")
+@pytest.mark.parametrize(("link", "has_relay"), [("loss: 1%", False), ("delay: 1ms", True)])
+def test_plain_file_has_a_relay_only_if_a_link_needs_it(link: str, has_relay: bool) -> None:
+    made = plain_document(parse_topology(SMALL.replace("loss: 1%", link)))["services"]
 
-    lan = topology.networks["lan"]
-    assert lan.rate is not None
-    assert parse_shape(word) == ("10.0.1.2", shape(lan.rate, lan.classes, 1500, DEFAULT_PORTS))
+    assert made["one"]["command"][:4] == ["lab.containers.wires", "one", "--", "agent"]
+    assert ("lab_relay" in made) == has_relay
+    assert "cap_add" not in made.get("lab_relay", {})
+
+
+def test_bridge_has_the_largest_mtu_of_its_interfaces() -> None:
+    jumbo = SMALL.replace("one: ", "one: {networks: {lan: {mtu: 9000}, wan: }}")
+
+    made = document(parse_topology(jumbo))["networks"]
+
+    assert made["lan"]["driver_opts"]["com.docker.network.driver.mtu"] == "9000"
+    assert "com.docker.network.driver.mtu" not in made["wan"]["driver_opts"]
+
+
+@pytest.mark.parametrize("console", [False, True])
+def test_userfaultfd_gives_only_the_nodes_a_device_and_nothing_else(console: bool) -> None:
+    def services(text: str) -> dict:
+        made = yaml.safe_load(compose_text(parse_topology(text), "small.yaml", console))["services"]
+        return {name: service for name, service in made.items() if name != "lab_folder"}
+
+    default = services(SMALL)
+    allowed = services(f"{SMALL}userfaultfd: true\n")
+
+    assert not any("devices" in service for service in default.values())
+    for node in ("one", "two"):
+        assert allowed[node].pop("devices") == ["/dev/userfaultfd"]
+    assert allowed == default
 
 
 def test_witness_folder_is_created_before_the_nodes_start() -> None:
@@ -146,17 +162,6 @@ def test_witness_folder_is_created_before_the_nodes_start() -> None:
         assert "witness" in made[node]["depends_on"]
 
 
-@pytest.mark.parametrize(
-    ("more", "why"),
-    [
-        ("san: {luns: [{name: a, size: 1GiB}], chap: {name: me, secret: 123456789012}}", "chap"),
-    ],
-)
-def test_topology_unsupported_in_containers_is_rejected(more: str, why: str) -> None:
-    with pytest.raises(LabError, match=why):
-        document(parse_topology(f"{SMALL}{more}\n"))
-
-
 def test_each_lun_has_a_distinct_id() -> None:
     ids = lun_ids(load_topology(ROOT / "compose/topology.yaml"))
 
@@ -164,15 +169,15 @@ def test_each_lun_has_a_distinct_id() -> None:
     assert len(set(ids.values())) == 3
 
 
-def test_compose_command_prints_yaml_and_warns_of_unsupported_settings(tmp_path: Path) -> None:
+def test_compose_command_prints_yaml(tmp_path: Path) -> None:
     file = tmp_path / "small.yaml"
     file.write_text(SMALL)
 
     shown = CliRunner().invoke(program(), ["topology", "compose", str(file)])
 
     assert shown.exit_code == 0
-    assert yaml.safe_load(shown.stdout) == document(parse_topology(SMALL))
-    assert shown.stderr == "delay and loss are not applied to: wan\n"
+    assert yaml.safe_load(shown.stdout) == plain_document(parse_topology(SMALL))
+    assert shown.stderr == ""
 
 
 def test_coordinators_create_one_secret_that_nodes_can_only_read() -> None:

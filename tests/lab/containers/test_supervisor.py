@@ -14,6 +14,7 @@ import pytest
 from lab.common.errors import LabError
 from lab.common.polling import until
 from lab.containers import program_log
+from lab.containers.detour import Detour
 from lab.containers.record import empty_record, with_programs
 from lab.containers.supervisor import Supervisor
 from lab.deploy.cluster import make_topology
@@ -52,7 +53,9 @@ async def record(tmp_path):
     lab.topology_path.write_text(dump_topology(topology))
     (tmp_path / SECRET_LINK).write_text("secret")
     (tmp_path / "logs").mkdir()
-    task = asyncio.create_task(Supervisor(lab, "node1", [sys.executable, "-c", PROGRAM]).run())
+    detour = Detour(tmp_path / "relay")
+    supervisor = Supervisor(lab, "node1", [sys.executable, "-c", PROGRAM], detour)
+    task = asyncio.create_task(supervisor.run())
 
     async def started():
         return read_record(tmp_path).is_running() or None
@@ -62,6 +65,7 @@ async def record(tmp_path):
     task.cancel()
     with contextlib.suppress(asyncio.CancelledError):
         await task
+    detour.close()
     assert not read_record(tmp_path).is_running()
     for thread in threading.enumerate():
         if thread.name == program_log.THREAD_NAME:  # it closes its pipe after the program's exit

@@ -6,6 +6,7 @@ from functools import partial
 import pytest
 
 from hvlab import Inconclusive, Lab
+from lab.containers.detour import Detour
 from lab.containers.interfaces import Interfaces
 from lab.net.netns.cuts import Cut
 from lab.process.home import read_record
@@ -54,10 +55,12 @@ async def test_link_fault_needs_a_packet_of_its_own_traffic(fabric):
 
 @needs_rights
 @pytest.mark.slow
-async def test_rules_of_a_container_count_their_packets():
+async def test_rules_of_a_container_count_their_packets(request):
     async with Lab(topology=TOPOLOGY, fabric="netns") as lab:
         record = read_record(lab.logs.parent)
-        interfaces = Interfaces(load_topology(record.topology_path), "node1", pytest.fail)
+        detour = Detour(record.state_dir / "unused")
+        request.addfinalizer(detour.close)
+        interfaces = Interfaces(load_topology(record.topology_path), "node1", detour)
         in_node = partial(asyncio.to_thread, run_in_namespace, record.node("node1").namespace)
         busy = Cut(host="node2", network="lan", way="out", rate_bytes_per_s=10**6)
         idle = Cut(host="node2", network="lan", kind="migration")

@@ -6,7 +6,7 @@ import sys
 
 from lab.process.namespaces import missing_capabilities
 from tests.live.links.clusters import cluster_cases
-from tests.live.links.fabrics import FABRICS, Unsupported
+from tests.live.links.fabrics import FABRICS
 from tests.live.links.matrix import matrix_cases
 
 
@@ -32,10 +32,7 @@ def main():
             for case, measure in cases(fabric):
                 name = f"{fabric}/{case}"
                 if re.search(pattern, name):
-                    try:
-                        results[name] = run_case(name, measure)
-                    except Unsupported:
-                        print(f"skip {name}: this fabric cannot emulate such a link")
+                    results[name] = run_case(name, measure)
     missed = [name for name, holds in results.items() if not holds]
     print(f"{len(results)} cases, {len(missed)} missed", *missed, sep="\n  ")
     return 1 if missed or not results else 0

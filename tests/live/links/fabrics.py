@@ -7,6 +7,7 @@ import asyncio
 import contextlib
 import secrets
 import socket
+import subprocess
 import sys
 import tempfile
 from collections.abc import Callable
@@ -14,24 +15,26 @@ from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
-import pytest
 import yaml
 
+from lab.containers.compose_file import RELAY_MODULE
+from lab.containers.detour import Detour
 from lab.containers.interfaces import Interfaces
 from lab.deploy.launch import Programs
 from lab.deploy.supervisor import start_lab, stop_lab
 from lab.faults.wires.faults import listeners, replace_all
 from lab.faults.wires.probing import Endpoint
-from lab.net.compose.addressing import unsupported_links
+from lab.net.compose import RELAY_SOCKET
+from lab.net.compose.addressing import largest_mtu
 from lab.net.fabric.loopback import Loopback
 from lab.net.netns.cuts import Cut
 from lab.net.netns.fabric import NetnsFabric
-from lab.net.netns.relayed import is_relayed
 from lab.net.relay.plan import PROBES
 from lab.net.traffic import container_traffic, read_class_traffic, totals_by_class
 from lab.process.home import Home
 from lab.process.namespaces import run_in_namespace
 from lab.topology.topology import parse_topology
+from tests.support.fabric_settings import document
 
 FAKE = (sys.executable, str(Path(__file__).parent.parent / "fake_program.py"))
 IDLE_PROGRAMS = Programs((*FAKE, "agent"), (*FAKE, "coordinator"))
@@ -71,14 +74,10 @@ class Wire:
 
 
 def _topology(network, nodes, sites):
-    document = {
-        "name": f"links-{secrets.token_hex(4)}",
-        "networks": {"lan": {"subnet": "10.0.1.0/24", **network}},
-        "nodes": {"n1": {}, "n2": {}, "n3": {}, **(nodes or {})},
-        "sites": sites or {},
-        "relay": not network,  # other networks are shaped, and so have the relay anyway
-    }
-    return parse_topology(yaml.safe_dump(document))
+    name = f"links-{secrets.token_hex(4)}"
+    relay = not network  # other networks are shaped, and so have the relay anyway
+    data = document(name, network, nodes, sites=sites or {}, relay=relay)
+    return parse_topology(yaml.safe_dump(data))
 
 
 @contextlib.contextmanager
@@ -108,25 +107,32 @@ def _local_wire(fabric, ports, network, nodes=None, sites=None):
 RP_FILTER = Path("/proc/sys/net/ipv4/conf/all/rp_filter")
 
 
-class Unsupported(Exception):
-    """The fabric says that it cannot emulate such a link."""
+@contextlib.contextmanager
+def _link_relay():
+    """Yield the socket of a relay for containers."""
+    with tempfile.TemporaryDirectory() as folder:
+        with subprocess.Popen([sys.executable, "-m", RELAY_MODULE, folder]) as relay:
+            try:
+                yield Path(folder, RELAY_SOCKET)
+            finally:
+                relay.kill()
 
 
 @contextlib.contextmanager
 def _container_wire(network, nodes=None, sites=None):
     """The supervisors' shaping, on veth pairs and a plain bridge like Docker's."""
     topology = _topology(network, nodes, sites)
-    if unsupported_links(topology):
-        raise Unsupported
-    plain = {"mtu": network["mtu"]} if "mtu" in network else {}
-    with _local_wire(NetnsFabric(), PORTS, plain) as wire:
-        hosts = {
-            at: Interfaces(topology, node, pytest.fail) for node, at in wire.namespaces.items()
-        }
+    mtu = largest_mtu(topology, "lan")
+    with contextlib.ExitStack() as stack:
+        wire = stack.enter_context(_local_wire(NetnsFabric(), PORTS, {"mtu": mtu} if mtu else {}))
+        relay = stack.enter_context(_link_relay())
+        hosts = {}
+        for node, namespace in wire.namespaces.items():
+            detour = run_in_namespace(namespace, partial(Detour, relay))
+            stack.callback(detour.close)
+            hosts[namespace] = Interfaces(topology, node, detour)
 
         def set_faults(cuts):
-            if any(map(is_relayed, cuts)):
-                raise Unsupported
             for namespace, interfaces in hosts.items():
                 run_in_namespace(namespace, partial(interfaces.configure, cuts))
 

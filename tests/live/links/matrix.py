@@ -9,8 +9,8 @@ import statistics
 from dataclasses import dataclass
 from functools import partial
 
-from lab.common.errors import LabError
 from lab.net.netns.cuts import Cut
+from lab.topology.fabric_support import SETTINGS, Unsupported
 from tests.live.links.fabrics import FABRICS
 from tests.live.links.traffic import Flow, run_traffic
 
@@ -106,18 +106,13 @@ def _shares(keys):
 
 
 def _check_keys(fabric, keys, rate):
-    if fabric == "loopback":
-        keys = keys - {"mtu"}  # hvlab up refuses it there
-    try:
-        with FABRICS[fabric](_network(keys, rate)) as wire:
-            yield from _check_idle(wire, keys)
-            if keys & {"rate", "loss"}:
-                for streams in (1, 3):
-                    yield from _check_saturated(wire, keys, rate, streams)
-    except LabError as error:
-        if "does not support half duplex" not in str(error):
-            raise
-        yield Figure("refused by hvlab up", 1, 1, 1)
+    if isinstance(SETTINGS["mtu"].cells[fabric], Unsupported):
+        keys = keys - {"mtu"}
+    with FABRICS[fabric](_network(keys, rate)) as wire:
+        yield from _check_idle(wire, keys)
+        if keys & {"rate", "loss"}:
+            for streams in (1, 3):
+                yield from _check_saturated(wire, keys, rate, streams)
 
 
 def _check_idle(wire, keys):

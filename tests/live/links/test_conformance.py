@@ -21,10 +21,11 @@ PRIORITIES = {
 }
 
 
-WITH_DELAY = ["loopback", pytest.param("netns", marks=needs_rights)]
+LOSS_MODELS = ["loopback", pytest.param("netns", marks=needs_rights)]
+"""The relay calculates what loss does to a stream. On the other fabrics the kernel's TCP reacts."""
 
 
-@pytest.fixture(scope="module", params=[*WITH_DELAY, pytest.param("compose", marks=needs_rights)])
+@pytest.fixture(scope="module", params=[*LOSS_MODELS, pytest.param("compose", marks=needs_rights)])
 def open_wire(request):
     return FABRICS[request.param]
 
@@ -106,7 +107,7 @@ def test_link_without_classes_is_shared_by_streams(open_wire):
     assert sent_bytes > traffic.received_bytes.total()
 
 
-@pytest.mark.parametrize("fabric", WITH_DELAY)
+@pytest.mark.parametrize("fabric", LOSS_MODELS)
 def test_loss_slows_a_stream(fabric):
     """Mathis's formula gives 3 Mbit/s, beside a stream of 100 that has no loss."""
     lossless = Flow("migration", "n2", "n3")
@@ -116,7 +117,7 @@ def test_loss_slows_a_stream(fabric):
     assert traffic.share(MIGRATION) < 0.25
 
 
-@pytest.mark.parametrize("fabric", WITH_DELAY)
+@pytest.mark.parametrize("fabric", LOSS_MODELS)
 def test_heavy_loss_all_but_stops_a_stream_on_a_lan(fabric):
     """Timeouts leave about 0.1 Mbit/s. Without them, the stream would fill the link."""
     with FABRICS[fabric]({"rate": "100Mbit/s", "loss": "20%"}) as wire:

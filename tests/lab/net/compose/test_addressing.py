@@ -3,8 +3,14 @@ from ipaddress import IPv4Network
 import pytest
 
 from lab.common.errors import LabError
-from lab.net.compose.addressing import gateway, operators_subnet, unsupported_links
-from lab.topology.topology import builtin, parse_topology
+from lab.net.compose.addressing import (
+    build_layout,
+    dump_links,
+    gateway,
+    load_links,
+    operators_subnet,
+)
+from lab.topology.topology import builtin, builtin_names, parse_topology
 
 
 def test_operator_subnet_does_not_overlap_topology_subnets() -> None:
@@ -28,10 +34,13 @@ def test_docker_gateway_is_the_last_free_address() -> None:
         gateway(full, "lan")
 
 
-def test_networks_and_sites_with_unsupported_delay_or_loss_are_listed() -> None:
-    assert unsupported_links(builtin("one-wire")) == ()
-    assert unsupported_links(builtin("stretched")) == ("east", "west")
-    slow = (
-        "name: a\nnetworks: {lan: {subnet: 10.0.1.0/24}}\nnodes: {b: {networks: {lan: {loss: 1%}}}}"
-    )
-    assert unsupported_links(parse_topology(slow)) == ("lan",)
+@pytest.mark.parametrize("name", builtin_names())
+def test_dumped_links_give_the_same_addresses_and_links(name: str) -> None:
+    topology = builtin(name)
+
+    links = load_links(dump_links(topology))
+
+    assert build_layout(links) == build_layout(topology)
+    assert links.networks == topology.networks
+    assert links.sites == topology.sites
+    assert not links.vms

@@ -4,7 +4,7 @@ import pytest
 
 from lab.net.fabric.layout import DEFAULT_PORTS
 from lab.net.netns.naming import OPERATORS, Names
-from lab.net.netns.plan import Plan, hosts, layout_of, plan, port_of, unsupported_reason
+from lab.net.netns.plan import Plan, hosts, layout_of, plan, port_of
 from lab.topology.topology import Topology, builtin, builtin_names, parse_topology
 
 TINY = """
@@ -61,7 +61,6 @@ def test_nic_settings_follow_the_topology() -> None:
     made = planned(parse_topology(TINY.replace("nodes: {n1: , n2: }", words) % ("", "")))
     nics = {(nic.host, nic.network): nic for nic in made.nics}
     assert [nics[host, "csv"].mtu for host in ("n1", "n2")] == [1400, 9000]
-    assert nics["n1", "csv"].loss == pytest.approx(0.01)
     limited, free = nics["n1", "wire"].shape, nics["n2", "wire"].shape
     assert (limited is not None and limited.rate, free) == (1_250_000, None)
     assert {bridge.name: bridge.mtu for bridge in made.bridges}["csv"] == 9000
@@ -73,25 +72,3 @@ def test_ports_are_found_by_names_without_a_plan() -> None:
     for nic in made.nics:
         if nic.bridge != OPERATORS:
             assert port_of(topology, nic.host, nic.network) == nic.port
-
-
-@pytest.mark.parametrize(
-    ("words", "more", "fragment"),
-    [
-        (", rate: 1Gbit/s, duplex: half", "", "half duplex"),
-        (", rate: 40Gbit/s", "", "rates above 34Gbit/s"),
-    ],
-)
-def test_unsupported_topology_is_rejected_and_loopback_suggested(
-    words: str, more: str, fragment: str
-) -> None:
-    refused = unsupported_reason(tiny(words, more))
-    assert refused is not None
-    assert fragment in refused
-    assert "loopback" in refused
-
-
-@pytest.mark.parametrize("name", builtin_names())
-def test_full_duplex_builtin_topologies_are_supported(name: str) -> None:
-    if not any(network.duplex == "half" for network in builtin(name).networks.values()):
-        assert unsupported_reason(builtin(name)) is None

@@ -4,7 +4,6 @@ from lab.net.netns.shaping import (
     ETHERTYPE_ARP,
     PACKET_MAX,
     RATE_MAX,
-    RATE_MIN,
     TCP,
     UDP,
     Match,
@@ -13,6 +12,7 @@ from lab.net.netns.shaping import (
     ports_of,
     shape,
 )
+from lab.topology.fabric_support import KERNEL_RATE_MIN
 from lab.topology.networks import MTU_MAX, Queue, TrafficClass
 
 GBIT = 125_000_000
@@ -56,8 +56,8 @@ def test_maximum_below_the_default_guarantee_lowers_the_guarantee() -> None:
 
 def test_burst_at_the_lowest_rate_stays_within_the_kernel_limit() -> None:
     csv = Queue.model_validate({"maximum": "8bit/s"})
-    whole = shape(RATE_MIN, {"csv": csv}, MTU_MAX, DEFAULT_PORTS)
-    assert whole.burst <= BURST_S_MAX * RATE_MIN
+    whole = shape(KERNEL_RATE_MIN, {"csv": csv}, MTU_MAX, DEFAULT_PORTS)
+    assert whole.burst <= BURST_S_MAX * KERNEL_RATE_MIN
     assert all(
         htb_class.burst <= BURST_S_MAX * htb_class.guaranteed_rate for htb_class in whole.classes
     )

@@ -1,0 +1,35 @@
+"""Writes the table of settings and fabrics into docs/concepts/networks.md. `make docs` runs it."""
+
+import re
+import sys
+from pathlib import Path
+
+from lab.topology.fabric_support import FABRIC_NAMES, SETTINGS, Applied, Unsupported
+
+HEADER = f"| Setting | {' | '.join(f'`{name}`' for name in FABRIC_NAMES)} |\n"
+
+
+def _cell(cell: Applied | Unsupported) -> str:
+    if isinstance(cell, Unsupported):
+        return f"**Refused:** {cell.reason}"
+    return f"{cell.how}; needs {', '.join(cell.modules)}" if cell.modules else cell.how
+
+
+def render() -> str:
+    lines = [HEADER, f"|---{'|---' * len(FABRIC_NAMES)}|\n"]
+    for setting in SETTINGS.values():
+        title = setting.title[0].upper() + setting.title[1:]
+        cells = (_cell(setting.cells[name]) for name in FABRIC_NAMES)
+        lines.append(f"| {title} | {' | '.join(cells)} |\n")
+    return "".join(lines)
+
+
+def main() -> None:
+    page = Path(sys.argv[1])
+    table = re.escape(HEADER) + r"(\|.*\n)*"
+    text = re.sub(table, lambda _: render(), page.read_text(encoding="utf-8"))
+    page.write_text(text, encoding="utf-8")
+
+
+if __name__ == "__main__":
+    main()
