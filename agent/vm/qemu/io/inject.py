@@ -1,31 +1,39 @@
 """Starts a program and, if asked to, obtains a userfaultfd for its address space.
 
 Only a process itself can create one, and QEMU has no command for it. So the child is traced until
-the end of its `execve`, made to execute that one system call, and released. A wrapper script is
+the end of its `execve`, made to create one and to send it, and released. A wrapper script is
 traced until it executes QEMU. That works only on x86-64.
 """
 
+import contextlib
 import ctypes
 import errno
 import os
 import signal
+import socket
+import struct
 import subprocess
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from protocol.io.kernel import pidfd_open
-
 _TRACEME, _PEEKTEXT, _POKETEXT, _SINGLESTEP, _GETREGS, _SETREGS, _DETACH = 0, 1, 4, 9, 12, 13, 17
-_RAX, _RDI, _ORIG_RAX, _RIP = 10, 14, 15, 16
-_SYS_USERFAULTFD, _SYS_PIDFD_GETFD = 323, 438
+_RAX, _RDX, _RSI, _RDI, _ORIG_RAX, _RIP, _RSP = 10, 12, 13, 14, 15, 16, 19
+_SYS_CLOSE, _SYS_IOCTL, _SYS_SENDMSG, _SYS_USERFAULTFD = 3, 16, 46, 323
 _SYSCALL_INSTRUCTION = 0x050F
 _USER_MODE_ONLY = 1
+_NEW_FROM_DEVICE = 0xAA00
 _PR_SET_PDEATHSIG, _PR_SET_THP_DISABLE = 1, 41
 _CONTINUE = 7
 _WRAPPER_MAX_S, _WRAPPER_POLL_S = 30.0, 0.001
 _WORD_MASK = 2**64 - 1
+_SCRATCH_BYTES = 256
+_MESSAGE_HEADER = struct.Struct("32xQQ8x")
+"""A `struct msghdr` with only the address and the length of its control data."""
+
+_RIGHTS = struct.Struct("Qiii4x")
+"""A `struct cmsghdr` and one descriptor."""
 
 _Registers = ctypes.c_ulong * 27
 _libc = ctypes.CDLL(None, use_errno=True)
@@ -72,22 +80,41 @@ def spawn(
 
 def spawn_tracked(argv: Sequence[str], fds: Sequence[int], output_fd: int) -> TrackedChild:
     """Like `spawn`, with a userfaultfd. Raises OSError, whose text names the call that failed."""
-    try:
-        process = spawn(argv, fds, output_fd, is_traced=True)
-    except subprocess.SubprocessError as error:
-        raise OSError(errno.EPERM, "ptrace is not permitted") from error
-    try:
-        _wait_for_trap(process.pid)
-        if is_script(argv[0]):
-            _run_wrapper(process.pid, argv[0])
-        theirs, sees_kernel_faults = _create_userfaultfd(process.pid)
-        uffd = _copy_descriptor(process.pid, theirs)
-        _ptrace(_DETACH, process.pid)
-    except BaseException:
-        process.kill()
-        process.wait()
-        raise
+    ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_DGRAM)
+    ours.setblocking(False)
+    with ours, theirs, _open_device() as device:
+        lent = [theirs.fileno()] if device is None else [theirs.fileno(), device]
+        try:
+            process = spawn(argv, [*fds, *lent], output_fd, is_traced=True)
+        except subprocess.SubprocessError as error:
+            raise OSError(errno.EPERM, "ptrace is not permitted") from error
+        try:
+            _wait_for_trap(process.pid)
+            if is_script(argv[0]):
+                _run_wrapper(process.pid, argv[0])
+            uffd_in_child, sees_kernel_faults = _create_userfaultfd(process.pid, device)
+            _send_descriptor(process.pid, uffd_in_child, theirs.fileno())
+            for fd in lent:
+                _call(process.pid, _SYS_CLOSE, fd)
+            _ptrace(_DETACH, process.pid)
+            _, (uffd,), _, _ = socket.recv_fds(ours, 1, 1)
+        except BaseException:
+            process.kill()
+            process.wait()
+            raise
+    os.set_inheritable(uffd, False)
     return TrackedChild(process, uffd, sees_kernel_faults)
+
+
+@contextlib.contextmanager
+def _open_device() -> Iterator[int | None]:
+    """A container that blocks the system call may provide the device."""
+    with contextlib.ExitStack() as stack:
+        device = None
+        with contextlib.suppress(OSError):
+            device = os.open("/dev/userfaultfd", os.O_RDWR | os.O_CLOEXEC)
+            stack.callback(os.close, device)
+        yield device
 
 
 def _prepare_child(parent_pid: int, is_traced: bool) -> None:
@@ -134,25 +161,56 @@ def _run_wrapper(pid: int, script: str) -> None:
     raise WrapperError(script)
 
 
-def _create_userfaultfd(pid: int) -> tuple[int, bool]:
-    """Have the child call userfaultfd. Return the descriptor and whether it is unrestricted."""
-    saved = _Registers()
-    _ptrace(_GETREGS, pid, 0, ctypes.addressof(saved))
+def _create_userfaultfd(pid: int, device: int | None) -> tuple[int, bool]:
+    """Have the child create a userfaultfd. Return the descriptor and whether it is unrestricted."""
+    flags = os.O_CLOEXEC | os.O_NONBLOCK
+    result = _call(pid, _SYS_USERFAULTFD, flags)
+    if result < 0 and device is not None:
+        result = _call(pid, _SYS_IOCTL, device, _NEW_FROM_DEVICE, flags)
+    if result >= 0:
+        return result, True
+    result = _call(pid, _SYS_USERFAULTFD, flags | _USER_MODE_ONLY)
+    if result < 0:
+        raise OSError(-result, f"userfaultfd: {os.strerror(-result)}")
+    return result, False
+
+
+def _send_descriptor(pid: int, fd: int, over: int) -> None:
+    """Have the child send `fd` in an empty datagram. Containers do not permit `pidfd_getfd`.
+
+    The message is put on the child's stack, below the part that is in use.
+    """
+    address = _registers(pid)[_RSP] - _SCRATCH_BYTES
+    control = _RIGHTS.pack(socket.CMSG_LEN(4), socket.SOL_SOCKET, socket.SCM_RIGHTS, fd)
+    header = _MESSAGE_HEADER.pack(address + _MESSAGE_HEADER.size, len(control))
+    for number, (word,) in enumerate(struct.iter_unpack("Q", header + control)):
+        _ptrace(_POKETEXT, pid, address + 8 * number, word)
+    if (result := _call(pid, _SYS_SENDMSG, over, address, 0)) < 0:
+        raise OSError(-result, f"sendmsg: {os.strerror(-result)}")
+
+
+def _call(pid: int, number: int, *arguments: int) -> int:
+    """Have the stopped child make a system call. Return its result, or a negative error number."""
+    saved = _registers(pid)
     code = _ptrace(_PEEKTEXT, pid, saved[_RIP]) & _WORD_MASK
     _ptrace(_POKETEXT, pid, saved[_RIP], code & ~0xFFFF | _SYSCALL_INSTRUCTION)
-    for restriction in (0, _USER_MODE_ONLY):
-        registers = _Registers(*saved)
-        registers[_RAX], registers[_ORIG_RAX] = _SYS_USERFAULTFD, _WORD_MASK
-        registers[_RDI] = os.O_CLOEXEC | os.O_NONBLOCK | restriction
-        _ptrace(_SETREGS, pid, 0, ctypes.addressof(registers))
-        _wait_for_trap(pid, _SINGLESTEP)
-        _ptrace(_GETREGS, pid, 0, ctypes.addressof(registers))
-        result = ctypes.c_long(registers[_RAX]).value
-        if result >= 0:
-            _ptrace(_POKETEXT, pid, saved[_RIP], code)
-            _ptrace(_SETREGS, pid, 0, ctypes.addressof(saved))
-            return result, not restriction
-    raise OSError(-result, f"userfaultfd: {os.strerror(-result)}")
+    registers = _Registers(*saved)
+    registers[_RAX] = number
+    registers[_ORIG_RAX] = _WORD_MASK
+    for register, argument in zip((_RDI, _RSI, _RDX), arguments, strict=False):
+        registers[register] = argument
+    _ptrace(_SETREGS, pid, 0, ctypes.addressof(registers))
+    _wait_for_trap(pid, _SINGLESTEP)
+    result = ctypes.c_long(_registers(pid)[_RAX]).value
+    _ptrace(_POKETEXT, pid, saved[_RIP], code)
+    _ptrace(_SETREGS, pid, 0, ctypes.addressof(saved))
+    return result
+
+
+def _registers(pid: int) -> "ctypes.Array[ctypes.c_ulong]":
+    registers = _Registers()
+    _ptrace(_GETREGS, pid, 0, ctypes.addressof(registers))
+    return registers
 
 
 def _wait_for_trap(pid: int, request: int | None = None) -> None:
@@ -169,17 +227,6 @@ def _wait_for_trap(pid: int, request: int | None = None) -> None:
         if os.WSTOPSIG(status) == signal.SIGTRAP:
             return
         request = _SINGLESTEP
-
-
-def _copy_descriptor(pid: int, fd: int) -> int:
-    pidfd = pidfd_open(pid)
-    try:
-        copy = int(_libc.syscall(_SYS_PIDFD_GETFD, pidfd, fd, 0))
-        if copy < 0:
-            raise _last_error("pidfd_getfd")
-        return copy
-    finally:
-        os.close(pidfd)
 
 
 def _ptrace(request: int, pid: int, address: int = 0, data: int = 0) -> int:

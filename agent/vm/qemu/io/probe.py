@@ -20,8 +20,8 @@ from protocol.names import QEMU_MACHINE, LinuxTracking
 PROGRAM = "qemu-system-x86_64"
 TRACKER_VARIABLE = "HVLAB_LINUX_TRACKER"
 KERNEL_TRACKING_REMEDY = (
-    "use Linux 6.7 or later on x86-64, and permit ptrace, pidfd_getfd and userfaultfd "
-    "(kernel.yama.ptrace_scope at most 1; in a container, SYS_PTRACE)"
+    "use Linux 6.7 or later on x86-64, and permit ptrace and userfaultfd "
+    "(kernel.yama.ptrace_scope at most 1; in containers, userfaultfd: true in the topology)"
 )
 _LIST_TIMEOUT_S = 30.0
 
