@@ -371,6 +371,22 @@ services:
       start_period: 300s
     pull_policy: never
 
+  # Fails `up --wait` if a change of the topology was not applied.
+  lab_check:
+    <<: *hvlab
+    command: [lab.containers.topology_check]
+    network_mode: none
+    volumes: ['lab_folder:/var/lib/hvlab/lab-folder']
+    pid: service:lab_folder
+    depends_on: {console: {condition: service_started}}
+    healthcheck:
+      test: [CMD, sh, -c, test -e /dev/shm/hvlab-ready]
+      interval: 3s
+      timeout: 30s
+      retries: 5
+      start_period: 300s
+    pull_policy: never
+
   # Starts nothing. It keeps the base image, so that builds need no registry.
   lab_base:
     image: ${HVLAB_BASE:-python:3.13-slim}

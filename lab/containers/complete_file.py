@@ -74,6 +74,8 @@ PROXY_MODULE = "lab.containers.vm_proxy"
 PROXIES_MAX = 8
 """How many of a topology's VMs get a container. Each takes about 20 MiB."""
 
+CHECK_SERVICE = "lab_check"
+CHECK_MODULE = "lab.containers.topology_check"
 FOLDER_MODULE = "lab.containers.folder_service"
 SUPERVISOR_MODULE = "lab.containers.supervisor"
 
@@ -99,7 +101,8 @@ def complete_document(
     It adds a service that forms the cluster and runs the console and the VM switch, supervisors
     for faults, and variables for the subnets.
 
-    With `build_context`, the path of a checkout, Compose also builds the image.
+    With `has_vm_proxies`, it is a user's lab, which also gets a check of its edited topology. With
+    `build_context`, the path of a checkout, Compose also builds the image.
     """
     layout = _complete_layout(topology)
     spec = document(topology, layout=layout)
@@ -124,6 +127,7 @@ def complete_document(
     set_dynamic_ranges(spec)
     if has_vm_proxies:
         _add_vm_proxies(spec, topology, layout, environment)
+        services[CHECK_SERVICE] = _topology_check()
     if build_context is not None:
         # One service builds, because several would race for the tag. All others depend on it.
         context = {"context": build_context.replace("$", "$$"), "dockerfile": "compose/Dockerfile"}
@@ -292,6 +296,18 @@ def _add_vm_proxies(
         _publish(services[name], topology.vms[name].ports or ())
 
 
+def _topology_check() -> Document:
+    return {
+        **unprivileged_service(),
+        "command": [CHECK_MODULE],
+        "network_mode": "none",
+        "volumes": [FOLDER_VOLUME],
+        "pid": SHARED_PIDS,
+        "depends_on": {CONSOLE: {"condition": "service_started"}},
+        "healthcheck": health_check_of(["sh", "-c", f"test -e {readiness.MARKER}"]),
+    }
+
+
 def _publish(proxy: Document, ports: Iterable[int]) -> None:
     for port in ports:
         if port != HTTP_PORT:
@@ -457,6 +473,7 @@ def _readable(spec: Document, topology: Topology) -> str:
         "the VM switch.",
         FOLDER_SERVICE: "Starts first: it prepares the folder, owns the process ids that the "
         "others share, and delays their packets.",
+        CHECK_SERVICE: "Fails `up --wait` if a change of the topology was not applied.",
         BASE_SERVICE: "Starts nothing. It keeps the base image, so that builds need no registry.",
         "networks": "Containers of your own get their addresses from ip_range.",
     }

@@ -65,12 +65,14 @@ def _send(link: socket.socket, folder: Path, request: bytes) -> None:
     link.sendall(request)
 
 
-async def until_ready(folder: Path) -> None:
-    """Return at once if the console does not run: it waits by itself when it starts."""
+async def until_ready(folder: Path) -> bool:
+    """Return False at once if the console does not run: it waits by itself when it starts."""
     with socket.socket(socket.AF_UNIX) as link, contextlib.suppress(OSError):
         link.setblocking(False)
         _send(link, folder, WAIT)
         await asyncio.get_running_loop().sock_recv(link, 1)
+        return True
+    return False
 
 
 def new_socket(folder: Path) -> socket.socket:

@@ -19,6 +19,7 @@ from lab.containers.complete_file import supervised_commands
 from lab.containers.compose_file import RELAY_MODULE, SECRET_FOLDER, WITNESS, witness_folder
 from lab.containers.edited_topology import IMAGE_FOLDER, hold_back, topology_to_start
 from lab.containers.guests import keep_running
+from lab.containers.readiness import wait_to_be_stopped
 from lab.containers.record import empty_record, with_programs
 from lab.deploy import in_use
 from lab.deploy.applied import replace_topology
@@ -92,8 +93,7 @@ def main() -> None:
     except LabError as error:
         sys.exit(f"hvlab: {error}")
     keep_running((sys.executable, "-m", RELAY_MODULE, str(FOLDER)))
-    # A shell needs far less memory to wait.
-    os.execv("/bin/sh", ["sh", "-c", "trap 'exit 0' TERM; sleep infinity & wait"])
+    wait_to_be_stopped()
 
 
 if __name__ == "__main__":

@@ -5,9 +5,11 @@ counts: Compose does not wait for a container that turns unhealthy, but fails.
 """
 
 import math
+import os
 import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
+from typing import NoReturn
 
 from cli.errors import CliError
 from cli.io.client import Client
@@ -50,3 +52,8 @@ async def until_ready(api: Client, log: Callable[[str], None], folder: Path = FO
         if missing != logged:
             log(f"Waiting for {missing}.")
             logged = missing
+
+
+def wait_to_be_stopped() -> NoReturn:
+    """Become a shell, which needs far less memory to wait."""
+    os.execv("/bin/sh", ["sh", "-c", "trap 'exit 0' TERM; sleep infinity & wait"])

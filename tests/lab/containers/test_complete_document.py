@@ -209,7 +209,8 @@ def test_only_serving_vms_with_a_free_host_name_get_a_container():
 
     services = interpolated(topology)["services"]
 
-    assert list(services) == ["coordinator", "one", "console", "linux01", "lab_base", "lab_folder"]
+    helpers = ["lab_check", "lab_base", "lab_folder"]
+    assert list(services) == ["coordinator", "one", "console", "linux01", *helpers]
 
 
 def test_container_image_is_mounted_and_its_ports_are_published(tmp_path):
