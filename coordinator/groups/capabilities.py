@@ -21,8 +21,8 @@ def post_copy_problem(state: CoreState, node: NodeName, spec: VmSpec) -> str:
         return ""
     if agent.hello.tracker == MAP_TRACKER:
         return (
-            "the kernel's dirty tracking, which needs Linux 6.7 and userfaultfd (in containers, "
-            "set userfaultfd: true in the topology)"
+            "the kernel's dirty tracking, which needs Linux 6.7 and userfaultfd; in containers, "
+            "set userfaultfd: true in the topology"
         )
     if spec.guest is None or agent.linux_tracking is LinuxTracking.KERNEL:
         return ""

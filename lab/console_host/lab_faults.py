@@ -173,7 +173,7 @@ def _link_offer(fault: LinkFault, target: Target, describe: Describe) -> Offer:
         subject=target.title if target.host else f"each node on {target.network}",
         hosts=hosts,
         network=fault.network,
-        unavailable=_why_no_link_fault(fault.lab, target, fault),
+        unavailable=_why_no_link_fault(fault.lab, target),
     )
     return offer, fault
 

@@ -39,6 +39,7 @@ from lab.containers.compose_file import (
 from lab.containers.compose_yaml import Document, Group, dump_readable, dump_yaml
 from lab.deploy import shared_folder, vm_switch
 from lab.deploy.clock_control import clock_path
+from lab.net.compose import RELAY_LOAD_SOCKET
 from lab.net.compose.addressing import (
     STATE,
     auxiliary_subnets,
@@ -187,6 +188,8 @@ def supervised_commands(topology: Topology, environ: Mapping[str, str]) -> dict[
     commands = {}
     for name in _programs(topology):
         command = spec["services"][name]["command"]
+        if name in topology.nodes:
+            command += ["--relay-socket", str(shared_folder.FOLDER / RELAY_LOAD_SOCKET)]
         if name in topology.nodes and layout.guests:
             command += vm_switch.agent_options(layout, name, guests.FOLDER, starts_switch=False)
         if name in topology.nodes and topology.nodes[name].clock is not None:

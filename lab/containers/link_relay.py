@@ -7,6 +7,7 @@ reply is one byte. So the relay needs no configuration, no network and no privil
 import asyncio
 import contextlib
 import json
+import pathlib
 import socket
 from functools import partial
 
@@ -19,6 +20,7 @@ from lab.net.relay.io.frames import Path, offer_frames
 from lab.net.relay.io.program import PreciseSelector
 from lab.net.relay.io.switch import Switch
 from lab.net.relay.network import NetworkModel
+from protocol.io.unix_server import start_unix_server
 
 REQUEST_BYTES_MAX = 2**20
 
@@ -37,11 +39,16 @@ class LinkRelay:
             self._links = links
         return self._switch
 
-    async def serve(self, listener: socket.socket) -> None:
+    async def serve(self, listener: socket.socket, load_socket: pathlib.Path) -> None:
         listener.setblocking(False)
-        while True:
-            connection, _ = await asyncio.get_running_loop().sock_accept(listener)
-            Container(self, connection).start()
+        async with await start_unix_server(_hang_up, load_socket):
+            while True:
+                connection, _ = await asyncio.get_running_loop().sock_accept(listener)
+                Container(self, connection).start()
+
+
+async def _hang_up(_reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    writer.close()
 
 
 class Container:
@@ -91,8 +98,8 @@ class Container:
         )
 
 
-def run(listener: socket.socket) -> None:
+def run(listener: socket.socket, load_socket: pathlib.Path) -> None:
     with asyncio.Runner(
         loop_factory=lambda: asyncio.SelectorEventLoop(PreciseSelector())
     ) as runner:
-        runner.run(LinkRelay().serve(listener))
+        runner.run(LinkRelay().serve(listener, load_socket))

@@ -20,7 +20,7 @@ from lab.containers.compose_file import LINKS_VARIABLE, USERFAULTFD
 from lab.containers.detour import Detour
 from lab.containers.interfaces import Interfaces
 from lab.deploy.shared_folder import FOLDER
-from lab.net.compose import RELAY_SOCKET
+from lab.net.compose import DETOUR_SOCKET
 from lab.net.compose.addressing import load_links
 from lab.process.namespaces import run_in_thread
 
@@ -36,7 +36,7 @@ def leave_root() -> Detour:
 
     Call it before any thread starts.
     """
-    detour = Detour(FOLDER / RELAY_SOCKET)
+    detour = Detour(FOLDER / DETOUR_SOCKET)
     with contextlib.suppress(FileNotFoundError):  # the topology has not asked for it
         Path(USERFAULTFD).chmod(0o666)  # Docker has made this container a node of its own
     libc = ctypes.CDLL(None, use_errno=True)

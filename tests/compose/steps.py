@@ -40,6 +40,7 @@ SCENARIOS = (
 )
 """Scenarios that `test` runs last: one kills a node, one filters traffic between two."""
 
+PYTEST_OPTIONS = ("-q", "-p", "no:cacheprovider")
 CHAOS_OPTIONS = ("--minutes", "1", "--seed", "1")
 
 
@@ -79,8 +80,12 @@ def run(
                 remove(f"com.docker.compose.project={PROJECT}")
                 note("removed containers, networks and volumes")
         os.environ["HVLAB_IMAGE"] = os.environ.get("HVLAB_IMAGE") or IMAGE  # do not build again
+        if as_shipped:
+            guests = () if builds and linux else ("-k", "not linux")
+            file = str(Path(__file__).with_name("links.py"))
+            _run_module(docker_engine, "pytest", file, *PYTEST_OPTIONS, "--noconftest", *guests)
         if examples is not None:
-            options = ("-q", "-p", "no:cacheprovider", "--hvlab-fabric", COMPOSE, "-k", examples)
+            options = (*PYTEST_OPTIONS, "--hvlab-fabric", COMPOSE, "-k", examples)
             _run_module(docker_engine, "pytest", str(ROOT / "docs/examples/failures"), *options)
         if scenarios:
             scenario_paths = [str(ROOT / "tests/scenarios" / name) for name in SCENARIOS]

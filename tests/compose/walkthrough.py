@@ -14,6 +14,7 @@ from pathlib import Path
 from cli.io.client import Client
 from lab.common.errors import LabError
 from lab.common.polling import until
+from lab.containers.compose_file import CONSOLE
 from lab.containers.demo import hvlab, run_demo
 from lab.containers.published import api_urls, console_url
 from lab.net.compose.docker import (
@@ -30,6 +31,7 @@ from tests.compose import access, clients
 from tests.compose.project import TIMEOUT_S, Note, Project, expect
 
 POLL_INTERVAL_S = 0.25
+POST_COPY = "--policy=post-copy"
 LEGACY_COMPOSE = "docker-compose"
 
 
@@ -67,6 +69,7 @@ class Walkthrough:
             clients.check_linux_guest(project)
         await run_demo(api_urls(), self._note)
         await self._check_faults()
+        self._check_post_copy_is_refused()
         self._check_experiment()
         kept = await self._check_restart(url)
         await self._check_legacy_compose(kept)
@@ -138,6 +141,15 @@ class Walkthrough:
         await wait_for("Up")
         await self._expect_vms([row["name"] for row in await api.vms()])
         self._note(f"hvlab fault isolated and killed {node}, and healed both")
+
+    def _check_post_copy_is_refused(self) -> None:
+        refusal = ""
+        try:
+            self._project.compose("exec", "-T", CONSOLE, "hvlab", "migrate", clients.WEB, POST_COPY)
+        except LabError as error:
+            refusal = str(error)
+        expect("the remedy for a refused post-copy", "userfaultfd: true" in refusal, True)
+        self._note("post-copy is refused, with the remedy")
 
     def _check_experiment(self) -> None:
         with tempfile.TemporaryDirectory() as name:

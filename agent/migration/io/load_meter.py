@@ -18,7 +18,7 @@ class LoadMeter:
 
     def __init__(self, relay_socket: Path | None = None) -> None:
         self._pids = [os.getpid()]
-        if relay_socket is not None and (relay_pid := _listener_pid(relay_socket)):
+        if relay_socket is not None and (relay_pid := listener_pid(relay_socket)):
             self._pids.append(relay_pid)
         self._began_s = time.monotonic()
         self._before_ns = self._scheduler_ns()
@@ -46,7 +46,7 @@ class LoadMeter:
         return times
 
 
-def _listener_pid(path: Path) -> int:
+def listener_pid(path: Path) -> int:
     """Return the process that listens on a UNIX socket, or 0 if none does."""
     with contextlib.suppress(OSError), socket.socket(socket.AF_UNIX) as sock:
         sock.setblocking(False)

@@ -12,11 +12,12 @@ from typing import Any
 
 import psutil
 
+from agent.migration.io.load_meter import listener_pid
 from lab.common.errors import LabError
 from lab.deploy.shared_folder import borrow_socket
 from lab.faults.wires import faults as network_faults
 from lab.faults.wires.probing import Endpoint, Probe
-from lab.net.compose import RELAY_PID
+from lab.net.compose import RELAY_LOAD_SOCKET
 from lab.net.fabric.layout import SUPERVISED
 from lab.net.links.impairment import CLEAN
 from lab.net.links.measured import CpuUse, Measured, compare_with_settings, starved_processes
@@ -142,8 +143,8 @@ def _measure_once(
     pids = {"hvlab": os.getpid()}
     if record.relays:
         pids[RELAY] = record.relays[0].pid
-    with contextlib.suppress(FileNotFoundError):  # only containers with a delay have it
-        pids[RELAY] = int((record.state_dir / RELAY_PID).read_text(encoding="ascii"))
+    elif in_containers := listener_pid(record.state_dir / RELAY_LOAD_SOCKET):
+        pids[RELAY] = in_containers
     begun_s, before = time.monotonic(), _relay_counters(record, path, kind)
     uses = {name: _cpu_use(pid) for name, pid in pids.items()}
     measured = probe.measure()

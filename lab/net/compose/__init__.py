@@ -4,6 +4,8 @@
 engine if none is running. `fabric` checks a topology, and cleans up.
 """
 
-RELAY_SOCKET = "link.relay.sock"
-RELAY_PID = "link.relay.pid"
-"""The files of the relay that delays packets, in the folder that the containers share."""
+DETOUR_SOCKET = "link.relay.sock"
+"""Where containers reach the relay that delays packets, in the folder that they share."""
+
+RELAY_LOAD_SOCKET = "link.load.sock"
+"""That relay listens here while it works, so that measurements can find its process."""

@@ -71,6 +71,7 @@ NOT_PROVISIONED = {
     "policies",
     "relay",
     "store",
+    "userfaultfd",
     "winrm",
 }
 """The keys that only say which programs are started, and how."""

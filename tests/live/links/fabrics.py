@@ -24,7 +24,7 @@ from lab.deploy.launch import Programs
 from lab.deploy.supervisor import start_lab, stop_lab
 from lab.faults.wires.faults import listeners, replace_all
 from lab.faults.wires.probing import Endpoint
-from lab.net.compose import RELAY_SOCKET
+from lab.net.compose import DETOUR_SOCKET
 from lab.net.compose.addressing import largest_mtu
 from lab.net.fabric.loopback import Loopback
 from lab.net.netns.cuts import Cut
@@ -113,7 +113,7 @@ def _link_relay():
     with tempfile.TemporaryDirectory() as folder:
         with subprocess.Popen([sys.executable, "-m", RELAY_MODULE, folder]) as relay:
             try:
-                yield Path(folder, RELAY_SOCKET)
+                yield Path(folder, DETOUR_SOCKET)
             finally:
                 relay.kill()
 

@@ -11,6 +11,7 @@ from functools import partial
 import pytest
 from pyroute2 import IPRoute
 
+from lab.common.errors import NotEmulated
 from lab.faults.wires.probing import Endpoint
 from lab.process.namespaces import run_in_namespace
 from lab.topology.fabric_support import SETTINGS, Applied
@@ -109,6 +110,22 @@ def test_container_delays_the_tunnels_of_its_vms(way):
 
             assert receiver.recv(1) == b"x"
             assert time.monotonic() - began_s >= 0.2
+
+
+@needs_rights
+def test_container_names_the_modules_if_its_kernel_refuses_a_link():
+    """A kernel that has all modules refuses too if another qdisc is in the way."""
+    with FABRICS["compose"]({}) as wire:
+        run_in_namespace(wire.namespaces["n1"], occupy_ingress)
+
+        with pytest.raises(NotEmulated, match="act_mirred"):
+            wire.set_faults((fault_on_n1(delay_s=0.2),))
+
+
+def occupy_ingress():
+    with IPRoute() as kernel:
+        (index,) = kernel.link_lookup(ifname="lan")
+        kernel.tc("add", "clsact", index)
 
 
 def add_address(address):

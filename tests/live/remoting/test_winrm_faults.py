@@ -231,6 +231,6 @@ def test_lab_that_cannot_have_endpoints_says_why(tmp_path):
 
     assert "--no-winrm" in no_pwsh["error"]["message"]
     assert "rootless lab cannot have WinRM" in rootless["error"]["message"]
-    assert code == 1
+    assert code == 2
     assert "no WinRM endpoints" in containers
     assert cli.home.labs() == ()
