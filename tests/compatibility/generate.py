@@ -47,7 +47,7 @@ SKIPPED = ("*.log", "*.lock", "*.sock", "*.html", "*.tmp", "*:0")
 
 UNSTABLE = re.compile(
     r"^(?!openapi).*: .*\.(steps\.S|explained\.|predicted\.|(causes|routes)\[\]\.)"
-    r"|^(?!openapi).*: .*\.(unobserved|missed_downtime|disk_io|missed\[\])\."
+    r"|^(?!openapi).*: .*\.(unobserved|missed_downtime|machine_limit|disk_io|missed\[\])\."
     r"|^(cli|lab|shell): --(json|keep|winrm)"
 )
 """Keys that depend on timing or name a VM, and flags that only an example mentions."""

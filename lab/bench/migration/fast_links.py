@@ -67,10 +67,12 @@ class SharedSample:
     shares: dict[str, float]
     heartbeats: int
     missed_heartbeats: int
+    is_limited_by_machine: bool = False
+    """The migration lacked processor time, so the other class may have filled its gaps."""
 
     @property
     def is_link_full(self) -> bool:
-        return sum(self.shares.values()) >= RATE_SHARE_MIN
+        return sum(self.shares.values()) >= RATE_SHARE_MIN and not self.is_limited_by_machine
 
 
 @dataclass(slots=True)
@@ -143,11 +145,11 @@ async def measure_fabric(result: FabricResult, fabric: Fabric, folder: Path) -> 
     client_share = delivered_share(
         arrivals, SHARED_BYTES_PER_S, round_began_s + 0.1 * round_s, 0.8 * round_s
     )
-    migration_share = RateSample.of(record).bytes_per_s / SHARED_BYTES_PER_S
+    migration = RateSample.of(record)
     gaps_s = await asyncio.to_thread(read_gaps, logs, began_s, ended_s)
     missed = sum(gap_s > 1.5 * HEARTBEAT_MS / 1e3 for gap_s in gaps_s)
-    shares = {"migration": migration_share, "client": client_share}
-    result.shared.append(SharedSample(shares, len(gaps_s), missed))
+    shares = {"migration": migration.bytes_per_s / SHARED_BYTES_PER_S, "client": client_share}
+    result.shared.append(SharedSample(shares, len(gaps_s), missed, migration.is_limited_by_machine))
 
 
 async def _migrate_over(testbed: Testbed, network: str) -> Attempt:
@@ -189,7 +191,7 @@ def shared_goals(result: FabricResult) -> Iterator[Goal]:
     link = f"{result.fabric}, {exact_bit_rate(SHARED_BYTES_PER_S)}, two classes"
     full = [sample for sample in result.shared if sample.is_link_full]
     samples = full or result.shared
-    missing = "" if full else "the machine did not fill the link"
+    missing = "" if full else "the two classes did not keep the link full"
     for kind, weight in WEIGHTS.items():
         ratios = [sample.shares[kind] * sum(WEIGHTS.values()) / weight for sample in samples]
         is_met = bool(full) and abs(median(ratios) - 1) <= WEIGHT_TOLERANCE

@@ -49,6 +49,12 @@ def test_classes_are_judged_only_on_a_full_link(
     assert found["missed heartbeats"] is has_heartbeats
 
 
+def test_share_of_a_migration_that_lacked_processor_time_is_not_judged():
+    sample = SharedSample({"migration": 0.5, "client": 0.5}, 100, 0, is_limited_by_machine=True)
+    found = outcomes(FabricResult("netns", shared=[sample]))
+    assert found["share of client vs. its weight"] is None
+
+
 def test_topology_has_a_network_for_each_rate():
     networks = fast_links.topology().networks
     assert {name: networks[name].rate for name in fast_links.RATES} == fast_links.RATES
