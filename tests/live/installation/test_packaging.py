@@ -324,7 +324,7 @@ def test_pytest_run_gets_a_lab_and_the_user_packages(clashing):
 HELPERS = """
 import sys
 from pathlib import Path
-from protocol.io.packages import ROOT
+from hvlab._packaging.paths import ROOT
 sys.path.insert(0, str(ROOT))
 from lab.bench.storage import initiators
 from lab.deploy.guard import guarded
