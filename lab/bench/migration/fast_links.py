@@ -72,7 +72,7 @@ class SharedSample:
 
     @property
     def is_link_full(self) -> bool:
-        return sum(self.shares.values()) >= RATE_SHARE_MIN and not self.is_limited_by_machine
+        return sum(self.shares.values()) >= RATE_SHARE_MIN
 
 
 @dataclass(slots=True)
@@ -191,7 +191,9 @@ def shared_goals(result: FabricResult) -> Iterator[Goal]:
     link = f"{result.fabric}, {exact_bit_rate(SHARED_BYTES_PER_S)}, two classes"
     full = [sample for sample in result.shared if sample.is_link_full]
     samples = full or result.shared
-    missing = "" if full else "the two classes did not keep the link full"
+    missing = "" if full else "the two classes did not fill the link"
+    if 2 * sum(sample.is_limited_by_machine for sample in samples) > len(samples):
+        missing = MACHINE_WAS_THE_LIMIT
     for kind, weight in WEIGHTS.items():
         ratios = [sample.shares[kind] * sum(WEIGHTS.values()) / weight for sample in samples]
         is_met = bool(full) and abs(median(ratios) - 1) <= WEIGHT_TOLERANCE
