@@ -10,6 +10,7 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
+from agent.memory.io.dirty_tracker import probe_kernel
 from cli.io.runner import run
 from cli.pwsh.io.install import find_pwsh
 from lab.containers.temporary_lab import has_etcd_and_powershell
@@ -140,6 +141,11 @@ async def _run_seed(
             installed.append(need)
         else:
             env.note(f"{program} is not installed, so the faults that need it are left out")
+    # Containers and Linux guests need a permission for post-copy that the lab may not have.
+    if env.fabric.name != COMPOSE and not is_linux and probe_kernel() is None:
+        installed.append(Need.POST_COPY)
+    else:
+        env.note("post-copy is left out: it needs synthetic guests, Linux 6.7 and no containers")
     schedule = generate_schedule(seed, duration_s, installed, is_linux=is_linux)
     env.note(schedule.head[-1])
     return await live_runs.run_judged(seed, schedule, env, duration_s)

@@ -60,7 +60,7 @@ TimedCommand = tuple[float, str]
 def generate_schedule(
     seed: int, duration_s: float, installed: Collection[Need], *, is_linux: bool = False
 ) -> Schedule:
-    """`installed` says whether this machine can run standby coordinators and PowerShell."""
+    """`installed` says whether this machine can run standbys, PowerShell and post-copy."""
     random = Random(f"{seed}/episodes")
     nodes, mode = random.choice(CLUSTERS)
     has_standby = random.random() < STANDBY_FRACTION and Need.STANDBY in installed
@@ -80,6 +80,7 @@ def generate_schedule(
         Need.WITNESS_SHARE: mode is QuorumMode.NODE_AND_SHARE,
         Need.STANDBY: has_standby,
         Need.POWERSHELL: Need.POWERSHELL in installed,
+        Need.POST_COPY: Need.POST_COPY in installed,
         Need.THREE_NODES: nodes > 2,
         Need.SMALL_GUESTS: not is_linux,
     }

@@ -17,6 +17,7 @@ class Need(enum.Enum):
     WITNESS_SHARE = enum.auto()
     STANDBY = enum.auto()
     POWERSHELL = enum.auto()
+    POST_COPY = enum.auto()
     THREE_NODES = enum.auto()
     SMALL_GUESTS = enum.auto()
     """Linux guests have too much memory for slow links, and for checkpoints that pile up."""
@@ -37,6 +38,9 @@ class LiveAction:
 MIGRATE = "run migrate VM --queue"
 FILL_LINK = "run migrate vm5 --queue"
 """At the lowest rate, this takes longer than a lease."""
+
+POST_COPY = f"{MIGRATE} --policy post-copy:rounds=(0|1)"
+AT_POST_COPY_STEP = "at=(S9|S11|S12|S14|S14|S14)"
 
 RESTART_NODE = "run power restart NODE"
 BULK_WRITE = "run (group move vm5|checkpoint create vm5|vm save VM && vm start VM)"
@@ -80,6 +84,15 @@ FAILURES = (
     LiveAction("cut NODE peer=PEER"),
     LiveAction("cut NODE network=NETWORK"),
     LiveAction(f"cut (source|target) network=NETWORK {AT_STEP}", hits=MIGRATE),
+    *(
+        LiveAction(f"{fault} {AT_POST_COPY_STEP}", need=Need.POST_COPY, hits=POST_COPY)
+        for fault in (
+            "kill (source|target|leader)",
+            "pause (source|target|leader)",
+            "(isolate|drop-outbound) (source|target)",
+            "cut (source|target) network=NETWORK",
+        )
+    ),
     LiveAction("partition minority"),
     LiveAction("cut-network NETWORK"),
     LiveAction("cut-network NETWORK node=NODE"),
@@ -113,6 +126,7 @@ LIVE_FAULT_ACTIONS = (*SLOWDOWNS, *FAILURES)
 
 OPERATIONS = (
     LiveAction(MIGRATE, weight=6),
+    LiveAction(POST_COPY, weight=4, need=Need.POST_COPY),
     LiveAction("run drain NODE && resume NODE"),
     LiveAction("run group move VM"),
     LiveAction("run vm save VM && vm start VM"),

@@ -65,6 +65,12 @@ def test_some_labs_send_heartbeats_and_migrations_over_one_link_with_classes():
     assert any(network.classes for each in topologies for network in each.networks.values())
 
 
+def test_post_copy_is_drawn_with_and_without_a_fault_at_its_steps():
+    text = generate_schedule(1, 600, Need).text()
+
+    assert text.count("--policy post-copy") > text.count("at=S14") > 0
+
+
 def test_linux_guests_get_episodes_without_slow_links():
     schedule = generate_schedule(1, 600, Need, is_linux=True)
 
@@ -86,6 +92,7 @@ def test_programs_that_are_not_installed_are_not_needed():
     text = "".join(generate_schedule(seed, 120, ()).text() for seed in range(20))
 
     assert "cmdlet" not in text
+    assert "post-copy" not in text
     assert "coordinators 3" not in text
 
 
