@@ -264,7 +264,7 @@ BENCHMARKS = {
     Part.LINKS: Benchmark(
         links.run_benchmark,
         "Migrations over slow, distant and fast links",
-        minutes=23,
+        minutes=35,
         needs="in part, root and QEMU",
         rounds_max=5,
     ),

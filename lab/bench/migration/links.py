@@ -3,7 +3,6 @@
 Each round starts a new lab for each link, so that its estimate has no earlier migration to go by.
 """
 
-import contextlib
 import itertools
 from collections.abc import Callable, Sequence
 from dataclasses import asdict, dataclass, field, replace
@@ -13,8 +12,6 @@ from statistics import median
 
 import uvloop
 
-from agent.memory.io.guest_memory import VmMemory
-from agent.vm.io.fill import fill_memory
 from lab.bench.benchmark import (
     Options,
     PartResult,
@@ -24,29 +21,21 @@ from lab.bench.benchmark import (
 from lab.bench.experiment.case import Case
 from lab.bench.experiment.stats import interleaved, spread_text
 from lab.bench.experiment.testbed import (
-    NODES,
     Measurement,
-    NotAvailable,
     Testbed,
     two_nodes,
     with_link,
 )
 from lab.bench.experiment.theory import PAYLOAD_SHARE
-from lab.bench.migration import fast_links
-from lab.bench.migration.comparison_runner import SEED, qemu_config
-from lab.bench.qemu.driver import NodePair, measure_migration
-from lab.bench.qemu.guests import Qemu
-from lab.bench.qemu.qmp import QemuLoad
+from lab.bench.migration import fast_links, postcopy_links
+from lab.bench.migration.link_qemu import NETWORK, measure_qemu
 from lab.common.errors import LabError
 from lab.deploy.cluster import ANY_PORT
 from lab.net.fabric.layout import Fabric
 from lab.net.netns.fabric import NetnsFabric
 from lab.report.page import Table
 from lab.verify.checker.evidence import Evidence
-from protocol.names import Fill
-from protocol.workload import parse_workload
 
-NETWORK = "migration"
 DOWNTIME_MS = 50
 FABRICS: dict[str, Fabric] = {"loopback": ANY_PORT, "netns": NetnsFabric()}
 MEMORY_BYTES = {100: 16 << 20, 1000: 128 << 20}
@@ -90,7 +79,11 @@ class Link:
         return 2 * self.delay_ms / 1e3
 
     def limit(self, figure: str) -> float:
-        return FAULT_LIMITS_MS[self.fabric] if figure == FAULT else LIMITS[figure]
+        if figure == FAULT:
+            return FAULT_LIMITS_MS[self.fabric]
+        if figure == BLACKOUT:  # no blackout can be shorter than the round trip of its last pages
+            return LIMITS[figure] + 1e3 * self.round_trip_s
+        return LIMITS[figure]
 
     def __str__(self) -> str:
         return f"{self.fabric}, {self.mbit_per_s} Mbit/s, {self.delay_ms} ms"
@@ -153,7 +146,7 @@ def precopy_case(link: Link) -> Case:
 
 
 async def measure_link(result: LinkResult, folder: Path) -> None:
-    """Add one round to `result`. A link with a delay gets no post-copy."""
+    """Add one round to `result`. `postcopy_links` measures post-copy with a delay."""
     link = result.link
     case = precopy_case(link)
     nodes = two_nodes(case.memory_bytes)
@@ -164,26 +157,7 @@ async def measure_link(result: LinkResult, folder: Path) -> None:
             postcopy = replace(case, policy="post-copy:rounds=0", estimate_first=False)
             result.add_postcopy(await testbed.measure(postcopy))
         if link.fabric == "netns":
-            result.add_qemu(await _measure_qemu(testbed, case))
-
-
-async def _measure_qemu(testbed: Testbed, case: Case) -> Measurement:
-    folder = testbed.folder / "qemu"
-    qemu = Qemu.locate(folder)
-    await testbed.clear()
-    cluster = await testbed.start()
-    source, target = (cluster.lab.node(name) for name in NODES)
-    address = (await cluster.api.node(target.name))["addresses"][NETWORK]
-    nodes = NodePair(source.process, target.process, address)
-    guest = parse_workload(case.workload)
-    load = QemuLoad(guest.rate_bytes_per_s, guest.set_bytes, is_uniform=True)
-    with contextlib.closing(VmMemory.create("bench-content", case.memory_bytes)) as content:
-        for _ in fill_memory(content, Fill.RANDOM, SEED):
-            pass
-        config = qemu_config(case)
-        with contextlib.suppress(NotAvailable):  # QEMU 7 sometimes loses its guest
-            return await measure_migration(qemu, config, load, content, folder, nodes)
-        return await measure_migration(qemu, config, load, content, folder, nodes)
+            result.add_qemu(await measure_qemu(testbed, case))
 
 
 def summarize(results: Sequence[LinkResult]) -> PartResult:
@@ -223,6 +197,7 @@ def run_slow_links(options: Options) -> PartResult:
 SECTIONS: dict[str, Callable[[Options], PartResult]] = {
     "slow": run_slow_links,
     "fast": partial(fast_links.run_benchmark, fabrics=FABRICS),
+    "post-copy": partial(postcopy_links.run_benchmark, fabrics=FABRICS),
 }
 """The parts that `--only` selects from. The data of each is a list."""
 

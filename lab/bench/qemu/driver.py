@@ -132,7 +132,7 @@ async def _migrate(
         raise NotAvailable(f"QEMU's guest did not survive the migration: {failure}")
     if nodes is None:
         total_s = info.get("total-time", total_s * 1e3) / 1e3
-    else:  # QEMU's own time ends with pages still on their way
+    elif config.post_copy_after is None:  # QEMU's own time ends with pages still on their way
         total_s = target.heartbeats.moments[0] - began
     pause_s = gap_s(source.heartbeats, target.heartbeats)
     return Measurement(

@@ -62,6 +62,11 @@ def test_fault_limit_depends_on_the_fabric_and_a_failure_has_no_verdict(fabric, 
     assert "no QEMU" in json.dumps(summary.data)
 
 
+def test_limit_of_the_blackout_allows_for_the_round_trip():
+    assert LINK.limit(links.BLACKOUT) == 75
+    assert replace(LINK, delay_ms=25).limit(links.BLACKOUT) == 125
+
+
 def test_guest_writes_at_half_the_rate_of_its_link():
     assert parse_workload(links.precopy_case(LINK).workload).rate_bytes_per_s == 6_250_000
 
