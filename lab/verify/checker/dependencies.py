@@ -16,6 +16,9 @@ class Role(enum.Enum):
     TARGET = enum.auto()
     """The target of a migration that has not committed."""
 
+    PAGE_SOURCE = enum.auto()
+    """The source of a post-copy, which still has some of the guest's memory."""
+
     STORAGE = enum.auto()
     """A volume with files of the VM, or the owner of that volume."""
 
@@ -37,6 +40,9 @@ def find_dependencies(record: Record, volumes: Mapping[str, Collection[str]]) ->
         role = Role.HOST if line.decision == "committed" else Role.TARGET
         during = (line.began_s, line.ended_s or math.inf)
         dependencies.append(Dependency(line.vm, role, line.target, during))
+        if line.post_copy:
+            until_restart = (during[0], during[1] + LEAD_S)
+            dependencies.append(Dependency(line.vm, Role.PAGE_SOURCE, line.source, until_restart))
     for owner, during in _ownerships(record):
         if owner.kind == "vm":
             dependencies.append(Dependency(owner.name, Role.HOST, owner.node, during))

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Sequence
 
-from lab.faults.impact import Scope
+from lab.faults.impact import Scope, Spare
 from lab.verify.checker.causes import Activity, Interval, overlap
 from lab.verify.checker.dependencies import Dependency, Role
 from lab.verify.checker.disruptions import Disruption
@@ -34,13 +34,19 @@ def _can_cause(cause: Activity, disruption: Disruption, needed: Sequence[Depende
     impact = cause.impact
     stalls = reaches(impact.stalls, Role.HOST, Role.STORAGE)
     loses_disk = stalls and impact.fails_disks and disruption.cause in STORAGE_CAUSES
+    if disruption.kind != "restart" and any(each.role is Role.PAGE_SOURCE for each in needed):
+        # The guest of a post-copy waits for its pages while their source or their network is away.
+        ends = (Role.HOST, Role.PAGE_SOURCE)
+        loses_network = Spare.NETWORK in impact.takes and reaches(impact.delays, *ends)
+        if loses_network or reaches(impact.pauses, *ends):
+            return True
     match disruption.kind:
         case "disk-stall":
             return stalls
         case "client-outage":
             return reaches(impact.disconnects, Role.HOST)
         case "restart":
-            return loses_disk or reaches(impact.restarts, Role.HOST)
+            return loses_disk or reaches(impact.restarts, Role.HOST, Role.PAGE_SOURCE)
         case "pause":
             is_held_up = disruption.cause == "migration" and reaches(impact.delays, *Role)
             return loses_disk or is_held_up or reaches(impact.pauses, Role.HOST)

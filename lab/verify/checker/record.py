@@ -194,6 +194,8 @@ class Attempt(Line):
     ended_s: float | None = None
     network: str | None = None
     verified: bool | None = None
+    post_copy: bool = False
+    """The guest has resumed on the target, and fetches its pages from the source."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -12,7 +12,7 @@ from lab.verify.recording.file import ChangeFilter
 from protocol.api.attempts import Attempt as AttemptData
 from protocol.api.vms import Vm
 from protocol.event_ids import EventId
-from protocol.names import Decision, VoteConfig
+from protocol.names import Decision, Step, VoteConfig
 from protocol.timestamps import in_steady_time
 
 LATE_S = 1.0
@@ -198,6 +198,7 @@ class ApiRecorder:
             ended_s=row["ended_at"],
             network=row["network"],
             verified=row["verified"],
+            post_copy=Step.PULL.value in row["steps"],
         )
         self.newest_attempt = max(self.newest_attempt, attempt.attempt)
         self._changes.write_if_changed(str(row["attempt"]), attempt)

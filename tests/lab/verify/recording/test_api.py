@@ -62,7 +62,7 @@ async def test_vm_that_is_moved_while_off_gets_no_second_owner_at_its_epoch(off)
 async def test_migration_that_was_queued_begins_when_it_starts():
     row = {"attempt": 1, "vm": "vm", "source": "a", "target": "b", "state": "Running"}
     row |= {"outcome": None, "decision": "open", "network": "csv", "verified": None}
-    row |= {"asked_at": 10.0, "queued_s": 4.0, "ended_at": None}
+    row |= {"asked_at": 10.0, "queued_s": 4.0, "ended_at": None, "steps": {}}
 
     class Migrating(Client):
         async def get(self, path, **query):

@@ -7,7 +7,7 @@ import pytest
 from lab.verify.checker.causes import Activity, CommandError
 from lab.verify.checker.dependencies import Dependency, Role, find_dependencies
 from lab.verify.checker.disruptions import Disruption
-from lab.verify.checker.record import Owner, Record, View
+from lab.verify.checker.record import Attempt, Owner, Record, View
 from lab.verify.recording.fault_impacts import Layout, fault_impact
 from lab.verify.scenarios.judged.impacts import commands_impact
 from lab.verify.scenarios.judged.monitors import LoadMonitor
@@ -157,6 +157,28 @@ def test_former_owner_of_a_volume_does_not_reach_its_guests():
 
     assert find_problems([fault("kill node2")], [STALL], dependencies=needed)
     assert not find_problems([fault("kill node3")], [STALL], dependencies=needed)
+
+
+@pytest.mark.parametrize(
+    ("words", "disruption"),
+    [
+        ("pause node3", RESTART),
+        ("pause node3", OUTAGE),
+        ("cut node3 network=migration", OUTAGE),
+    ],
+)
+def test_source_of_a_migration_can_harm_its_guest_only_in_a_post_copy(words, disruption):
+    precopy = Attempt(
+        at=99, attempt=1, vm="vm1", source="node3", target="node1", decision="committed", began_s=99
+    )
+
+    def problems(line):
+        needed = find_dependencies(Record([line]), {})
+        return find_problems([fault(words)], [disruption], dependencies=needed)
+
+    assert problems(precopy)
+    assert not problems(replace(precopy, post_copy=True))
+    assert problems(replace(precopy, post_copy=True, ended_s=90, began_s=80))
 
 
 def test_lease_that_ends_needs_a_cause_however_short_the_pause():
