@@ -76,7 +76,7 @@ INITIAL_BATCH_PAGES_MAX = 32
 """That first window has small batches, so that even a very slow link soon returns a receipt."""
 
 PROBE_INTERVAL_MIN_S = 0.1
-PROBE_INTERVAL_ROUND_TRIPS = 50
+PROBE_INTERVAL_ROUND_TRIPS = 100
 """How often the window is drained to measure the round trip, which other traffic may change."""
 
 
