@@ -1,5 +1,6 @@
 """Post-copy between processes: memory integrity, broken connections and node loss."""
 
+import signal
 import sys
 from pathlib import Path
 
@@ -10,7 +11,7 @@ from cli.errors import RequestRefused
 from lab.common.polling import until
 from lab.deploy.cluster import Cluster, Data
 from lab.deploy.launch import Programs
-from lab.deploy.supervisor import kill_node
+from lab.deploy.supervisor import kill_node, signal_node
 from lab.deploy.worker_probe import running_on
 from tests.live.cluster import FAILOVER_S, live_cluster
 from tests.support.needs import needs_kernel_tracking
@@ -139,6 +140,29 @@ async def test_vm_in_post_copy_refuses_operations_and_restarts_if_source_is_lost
         texts = [event["text"] for event in await cluster.events()]
         assert [text for text in texts if "pages still missing" in text], texts
         assert (await cluster.wait_ended(number))["outcome"] == "completed"
+
+
+async def test_frozen_source_pauses_the_guest_and_then_costs_its_memory(
+    tmp_path: Path, failure_logs: list[Path]
+) -> None:
+    async with live_cluster(3, tmp_path, failure_logs) as cluster:
+        before = await cluster.create("sql01", "32MiB", "node1", WAVE)
+        number = await asked(cluster, "sql01", "node2", rate="1MB/s")
+        await pulling(cluster, number)
+
+        signal_node(cluster.lab, "node1", signal.SIGSTOP, whole=True)
+
+        async def waiting() -> Data | None:
+            row = await cluster.vm("sql01")
+            return row if row["power_state"] == "PausedCritical" else None
+
+        assert "pages from node node1" in (await until("the wait is not shown", waiting))["reason"]
+        record = await cluster.wait_ended(number)
+        assert "pages still missing" in record["memory_lost"]
+        assert record["rounds"][-1]["guest_wait_s"] > 4
+        row = await cluster.wait_online("sql01", 0, not_on="node1", within_s=FAILOVER_S)
+        assert row["epoch"] > before["epoch"] + 1
+        await kill_node(cluster.lab, "node1")
 
 
 async def test_target_loss_during_post_copy_restarts_the_vm_and_frees_both_nodes(
