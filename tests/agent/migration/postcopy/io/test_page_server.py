@@ -7,7 +7,6 @@ import struct
 import threading
 from contextlib import closing, contextmanager
 from dataclasses import replace
-from unittest.mock import ANY
 
 from agent.memory.io.guest_memory import VmMemory
 from agent.memory.page_runs import all_pages
@@ -130,7 +129,7 @@ def test_round_has_the_times_of_the_target():
         there.sendall(encode_frame(PagesComplete(A, fetched)))
 
         assert serving.result(20)[0] is CloseReason.COMPLETE
-        assert server.record(3) == replace(fetched, round=3, cpu_s=ANY)
+        assert replace(server.record(3), cpu_s=0.0) == replace(fetched, round=3)
 
 
 def test_connection_is_given_up_when_the_target_does_not_ask_after_the_commit(monkeypatch):
