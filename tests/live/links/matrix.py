@@ -132,7 +132,10 @@ def _check_idle(wire, keys):
 def _check_saturated(wire, keys, rate, streams):
     shares = _shares(keys)
     mtu = MTU if "mtu" in keys else 1500
-    traffic = run_traffic(wire, list(shares) * streams, SECONDS)
+    if "duplex" in keys:  # the shared queue overflows: see `_check_layout`
+        traffic = run_traffic(wire, list(shares) * streams, 8, warm_up_s=4)
+    else:
+        traffic = run_traffic(wire, list(shares) * streams, SECONDS)
     for flow, share in shares.items():
         name = f"{streams} x {flow.kind}"
         if "loss" in keys:
