@@ -178,7 +178,7 @@ def step(
         case OpeningDisksEarly(device, are_open), RoundArrived(_, number, pages):
             if number < device.round:
                 return state, (_ack_round(order, number, pages),)
-            return _on_last_pages_arrived(are_open, order)
+            return _on_last_pages_arrived(are_open, order, now)
         case Receiving(), ConnectionBroken(_, reason) if context.limits.resume_grace_s > 0:
             return AwaitingSource(now, reason), (AwaitSource(order.attempt),)
         case AwaitingSource(), SourceReconnected(_, number):
@@ -209,7 +209,7 @@ def step(
             return OpeningDisks(missing), (_open_storage(order),)
         case OpeningDisks(missing), StorageReady():
             opened = SendToPeer(order.attempt, StorageOpened(order.attempt))
-            return Prepared(missing=missing), (opened,)
+            return Prepared(missing=missing, since_s=now), (opened,)
     if isinstance(state, BeforePrepared):
         return _step_before_prepared(state, event, order, context)
     return _step_after_prepared(state, event, order, context, now)
@@ -269,10 +269,10 @@ def _step_after_prepared(
     match state, event:
         case Prepared(), VmLost():
             return replace(state, lost=True), ()
-        case Prepared(lost, missing), Decided() as decided:
+        case Prepared(lost, missing, since_s), Decided() as decided:
             if decided.decision is Decision.ABORTED:
                 return _roll_back(decided, order, context, opened=True, cleared=lost)
-            ended = build_ended(decided, context, False)
+            ended = replace(build_ended(decided, context, False), prepared_s=now - since_s)
             if missing is None:
                 ended = replace(ended, digest=context.arrived_digest)
             if lost:
@@ -348,14 +348,14 @@ def _on_state_complete(device: DeviceState, order: Reserve) -> StepResult:
     return Digesting(), (DigestMemory(order.attempt, order.verify),)
 
 
-def _on_last_pages_arrived(are_open: bool, order: Reserve) -> StepResult:
+def _on_last_pages_arrived(are_open: bool, order: Reserve, now: float) -> StepResult:
     """Handle the last pages of a pipelined switchover.
 
     One reply confirms both pages and storage.
     """
     if not are_open:
         return OpeningDisks(), ()
-    return Prepared(), (SendToPeer(order.attempt, StorageOpened(order.attempt)),)
+    return Prepared(since_s=now), (SendToPeer(order.attempt, StorageOpened(order.attempt)),)
 
 
 def _open_storage(order: Reserve) -> Action:

@@ -1,7 +1,7 @@
 """States of the migration target. Each state carries only the data that is valid in it."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from agent.actions import Action
 from agent.config import Limits
@@ -132,6 +132,7 @@ class Prepared:
 
     lost: bool = False
     missing: Missing | None = None
+    since_s: float = field(default=0.0, compare=False)
 
 
 @dataclass(frozen=True, slots=True)

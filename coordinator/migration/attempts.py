@@ -12,6 +12,7 @@ from coordinator.migration.migrate_request import MigrateVm
 from coordinator.migration.preferred_network import preferred_network
 from coordinator.migration.records import (
     attempt_record,
+    bound_commit,
     merge_parts,
     merge_rounds,
     new_attempt_row,
@@ -275,6 +276,8 @@ class Measurements:
     fetched: RoundRecord | None = None
     """The post-copy round as the target measured it. It counts unless the source reports it."""
 
+    prepared_s: float | None = None
+
     def merge_into(self, row: AttemptRow) -> AttemptRow:
         rounds = merge_rounds(row.rounds, self.rounds)
         if self.fetched is not None and all(each.guest_wait_s is None for each in rounds):
@@ -287,7 +290,7 @@ class Measurements:
             row,
             network=self.network or row.network,
             rounds=rounds,
-            parts=merge_parts(row.parts, self.parts),
+            parts=merge_parts(row.parts, bound_commit(self.parts, self.prepared_s)),
             verified=verified,
             reason=row.reason or self.reason,
             stopped_at_limit=row.stopped_at_limit or self.stopped_at_limit,

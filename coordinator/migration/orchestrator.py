@@ -267,6 +267,7 @@ class Orchestrator(Component):
             memory_lost=measurements.memory_lost if ended.is_source else ended.stop_reason,
             stopped_at_limit=measurements.stopped_at_limit or ended.stopped_at_limit,
             waited_s=max(measurements.waited_s, ended.waited_s),
+            prepared_s=measurements.prepared_s if ended.is_source else ended.prepared_s,
             source_digest=ended.digest if ended.is_source else measurements.source_digest,
             target_digest=measurements.target_digest if ended.is_source else ended.digest,
         )

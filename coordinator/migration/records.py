@@ -27,6 +27,30 @@ def merge_parts(
     return tuple(sorted(parts.items(), key=lambda part: rank.get(part[0], len(rank))))
 
 
+def bound_commit(
+    parts: tuple[BlackoutPart, ...], prepared_s: float | None
+) -> tuple[BlackoutPart, ...]:
+    """Correct the part `commit` if one node has heard the decision much later than the other.
+
+    The source measures it until it hears the decision, but the guest waits until the target does.
+    The target's `prepared_s` ends then. It begins too early by the way of its confirmation to the
+    source, which is at most the source's wait for that. So no two clocks are compared.
+    """
+    if prepared_s is None:
+        return parts
+    confirmation_s = sum(
+        max((part.seconds for part in parts if part.name == name), default=0.0)
+        for name in ("last pages", "storage")
+    )
+    least_s = prepared_s - confirmation_s
+    return tuple(
+        BlackoutPart(part.name, min(max(part.seconds, least_s), prepared_s))
+        if part.name == "commit"
+        else part
+        for part in parts
+    )
+
+
 def merge_rounds(
     rounds: tuple[RoundRecord, ...], more: Iterable[RoundRecord]
 ) -> tuple[RoundRecord, ...]:

@@ -423,3 +423,6 @@ class Ended(Header):
 
     stopped_at_limit: bool = field(default=False, metadata={"optional": True})
     """From the source: pre-copy ended at a limit instead of converging."""
+
+    prepared_s: float | None = field(default=None, compare=False, metadata={"optional": True})
+    """From the target of a commit: the time from its last confirmation until it heard of that."""

@@ -117,3 +117,29 @@ def test_lost_memory_is_reported_with_the_wait_before_it():
     summary, (outcome, *_) = explain_attempt(record, [], [])
     assert "lost the guest's memory" in summary
     assert "pages still missing" in outcome.causes[0].sentence
+
+
+STALL_S = 2.0
+
+
+@pytest.mark.parametrize(
+    ("name", "paused_s"),
+    [
+        ("target: pause-agent", STALL_S),
+        ("coordinator: cut from the target", STALL_S),
+        ("coordinator: pause", STALL_S),
+        ("source: pause-agent", 0.0),
+    ],
+)
+def test_blackout_is_the_guests_pause_whichever_node_hears_the_decision_late(name, paused_s):
+    run = PostcopyRun("commit request")
+    fault = run.inject(name)
+    run.cluster.run(STALL_S)
+    fault.heal()
+
+    run.require_end()
+
+    record = run.record
+    fetch = record["rounds"][-1]
+    assert paused_s - 0.1 <= record["blackout_s"] <= paused_s + 1.5
+    assert record["blackout_s"] + fetch["seconds"] + fetch["stood_s"] <= record["total_s"]
