@@ -380,7 +380,7 @@ services:
     pid: service:lab_folder
     depends_on: {console: {condition: service_started}}
     healthcheck:
-      test: [CMD, sh, -c, test -e /dev/shm/hvlab-ready]
+      test: [CMD, /bin/sh, -c, test -e /dev/shm/hvlab-ready]
       interval: 3s
       timeout: 30s
       retries: 5

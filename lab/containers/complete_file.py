@@ -307,7 +307,7 @@ def _topology_check() -> Document:
         "volumes": [FOLDER_VOLUME],
         "pid": SHARED_PIDS,
         "depends_on": {CONSOLE: {"condition": "service_started"}},
-        "healthcheck": health_check_of(["sh", "-c", f"test -e {readiness.MARKER}"]),
+        "healthcheck": health_check_of(["/bin/sh", "-c", f"test -e {readiness.MARKER}"]),
     }
 
 

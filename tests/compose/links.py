@@ -81,7 +81,7 @@ async def test_delay_fault_outlasts_the_relay(lab: Lab) -> None:
 
 
 def test_no_process_keeps_more_than_net_admin(lab: Lab) -> None:
-    statuses = in_container("console", "sh", "-c", "cat /proc/[0-9]*/status || true")
+    statuses = in_container("console", "/bin/sh", "-c", "cat /proc/[0-9]*/status || true")
 
     pythons = re.findall(r"Name:\tpython.*?CapPrm:\t(\w+)", statuses, re.DOTALL)
     assert {int(capabilities, 16) for capabilities in pythons} == {0, NET_ADMIN}
