@@ -127,18 +127,19 @@ async def test_page_streams_connect_without_waiting_for_each_other():
         listener = opened.enter_context(socket.create_server((THEIRS["fast"], 0)))
         listener.setblocking(False)
 
-        async def answer_once_all_have_greeted(count):
-            socks = [
-                opened.enter_context((await loop.sock_accept(listener))[0]) for _ in range(count)
-            ]
-            hellos = [await handshake.receive_expected(sock, StreamHello) for sock in socks]
-            for sock, hello in zip(socks, hellos, strict=True):
-                await handshake.send_message(sock, StreamAccepted(A, hello.stream))
+        all_page_streams = asyncio.Barrier(8)
+
+        async def answer(sock):
+            hello = await handshake.receive_expected(sock, StreamHello)
+            if hello.stream:
+                await all_page_streams.wait()
+            await handshake.send_message(sock, StreamAccepted(A, hello.stream))
 
         order = order_of(listener.getsockname()[1], MigrationOptions(streams=8))
         async with asyncio.TaskGroup() as group:
             dialing = group.create_task(open_streams(order, OURS))
-            await answer_once_all_have_greeted(1)
-            await answer_once_all_have_greeted(8)
+            for _ in range(9):  # the control stream need not be the first to connect
+                sock, _ = await loop.sock_accept(listener)
+                group.create_task(answer(opened.enter_context(sock)))
 
         assert networks_of(dialing.result()) == ["fast"] * 9
