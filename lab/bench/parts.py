@@ -35,14 +35,13 @@ from lab.bench.migration import (
     curves,
     draining,
     emulated,
-    interference,
     links,
     migrations,
     page_path,
     run_goals,
     sizes,
 )
-from lab.bench.storage import disk_links, guest_io, initiators, redirected, vhds
+from lab.bench.storage import disk_links, guest_io, initiators, interference, redirected, vhds
 from lab.bench.tgtd import find_executable
 from lab.process.namespaces import missing_capabilities
 from lab.report.page import Table

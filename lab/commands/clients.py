@@ -30,7 +30,7 @@ from lab.commands.labs import (
 )
 from lab.common.errors import LabError
 from lab.net.clients.access import VmAccess, find_access
-from lab.net.vmswitch.config import container_folder
+from lab.net.fabric.switch_config import container_folder
 from lab.process.clock import to_timestamp
 from lab.process.home import LabRecord
 from protocol.units import plural

@@ -75,7 +75,7 @@ def summarize(chosen: "ArmedFault") -> Added:
     from lab.faults.network import LinkFault  # deferred: slow to import
     from lab.faults.programs import ProcessFault
     from lab.faults.storage import CutSan
-    from lab.net.netns.cuts import describe_cut
+    from lab.net.fabric.cuts import describe_cut
 
     added = Added(id=chosen.id, target=",".join(chosen.victims), pids=[], closed=0, rules=[])
     for fault in chosen.faults:

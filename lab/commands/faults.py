@@ -50,7 +50,7 @@ from protocol.units import plural
 
 if TYPE_CHECKING:
     from lab.faults.scope import HealScope
-    from lab.net.netns.cuts import Cut
+    from lab.net.fabric.cuts import Cut
 
 Options = Mapping[str, Any]
 Target = Annotated[
@@ -488,7 +488,7 @@ def heal_host(
     target: str, options: Options, name: str | None, as_json: bool, no_wait: bool
 ) -> None:
     from lab.faults.scope import HealScope  # deferred: slow to import
-    from lab.net.netns.cuts import describe_cut
+    from lab.net.fabric.cuts import describe_cut
 
     if options.keys() <= {"network"}:
         refuse_in_container("heal", target, options.get("network"), storage=False)
@@ -503,7 +503,7 @@ def heal_san(
     node: str | None, options: Options, name: str | None, as_json: bool, no_wait: bool
 ) -> None:
     from lab.faults.scope import HealScope  # deferred: slow to import
-    from lab.net.netns.cuts import Cut
+    from lab.net.fabric.cuts import Cut
 
     record, sources = _san_paths("heal", node, options, name)
     network = spelt_as_in_lab(record, options).get("network")
@@ -526,8 +526,8 @@ def _heal_within(
     """Heal the scope, and call it healed only if no fault affects it any more."""
     from lab.faults.active import ActiveFaults  # deferred: slow to import
     from lab.faults.wires.faults import cuts_as_data
+    from lab.net.fabric.cuts import describe_cut
     from lab.net.netns import records
-    from lab.net.netns.cuts import describe_cut
 
     active = ActiveFaults(record)
     had_fault, remaining = run(active.heal_within(scope))

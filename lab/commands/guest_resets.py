@@ -19,7 +19,7 @@ from lab.faults.guest_requests import (
     current_requests,
     until_applied,
 )
-from lab.net.vmswitch.config import switch_folder
+from lab.net.fabric.switch_config import switch_folder
 from lab.net.vmswitch.control import forget_traffic, is_open_to_clients
 from lab.process.home import LabRecord
 from protocol.api.vms import Vm

@@ -25,7 +25,7 @@ from cli.session import Json, examples
 from lab.common.errors import LabError, NoSuchLab, TopologyChanged
 from lab.deploy.applied import not_applied
 from lab.deploy.shared_folder import shared_lab
-from lab.net.vmswitch.config import NAME as VM_SWITCH
+from lab.net.fabric.switch_config import NAME as VM_SWITCH
 from lab.process.home import FAULT_LIST, WINRM_HOST, Home, LabRecord, find_record
 from lab.process.interrupts import cancel_on_signals
 from lab.process.procfs import boot_id

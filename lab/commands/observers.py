@@ -29,7 +29,7 @@ from lab.commands.replies import print_failure, print_reply
 from lab.common.errors import LabError
 from lab.common.polling import Poll
 from lab.net.clients.serial_console import recent_lines
-from lab.net.vmswitch.config import switch_folder
+from lab.net.fabric.switch_config import switch_folder
 from lab.net.vmswitch.control import probe_port
 from lab.process.clock import STEADY_OFFSET_S, to_timestamp
 from lab.process.home import LabRecord

@@ -11,7 +11,7 @@ from lab.deploy.leaders import leading_api
 from lab.deploy.provisioning import Note
 from lab.faults.wires import faults as network_faults
 from lab.net.fabric.layout import Layout
-from lab.net.fabric.loopback import running_layout
+from lab.net.loopback.fabric import running_layout
 from lab.net.relay.plan import relayed_networks
 from lab.process.home import LabRecord, update_record
 from lab.process.spawn import terminate

@@ -18,7 +18,7 @@ from lab.deploy.applied import not_applied
 from lab.deploy.shared_folder import shared_lab
 from lab.deploy.traffic import read_traffic
 from lab.net.clients.serial_console import SerialConsole
-from lab.net.vmswitch.config import container_folder
+from lab.net.fabric.switch_config import container_folder
 from lab.process.home import LabRecord
 
 DEFAULT_PROJECT = "hvlab"

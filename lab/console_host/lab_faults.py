@@ -28,8 +28,8 @@ from lab.faults.process_ops import find_program
 from lab.faults.programs import ProcessFault
 from lab.faults.storage import CutSan
 from lab.faults.wires import faults as links
+from lab.net.fabric.cuts import Cut, host_cuts
 from lab.net.fabric.layout import SUPERVISED
-from lab.net.netns.cuts import Cut, host_cuts
 from lab.process.home import LabRecord, find_record
 from lab.process.procfs import is_running
 from lab.topology.san import SAN

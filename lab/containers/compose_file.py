@@ -25,10 +25,10 @@ from lab.net.compose.addressing import (
     largest_mtu,
 )
 from lab.net.fabric.layout import COMPOSE, DEFAULT_PORTS, Layout
+from lab.net.fabric.shaping import TCP_BUFFER_BYTES_MAX
 from lab.net.netns.naming import OPERATORS
 from lab.net.netns.plan import hosts
 from lab.net.netns.relayed import relayed_paths
-from lab.net.netns.shaping import TCP_BUFFER_BYTES_MAX
 from lab.process.home import witness_path
 from lab.topology.fabric_support import has_link_settings, require_supported
 from lab.topology.san import SAN, witness_lun

@@ -15,7 +15,7 @@ from lab.deploy.relay import relay_argv
 from lab.deploy.shared_folder import shared_lab
 from lab.net.compose.addressing import STATE, gateway
 from lab.net.fabric.layout import DEFAULT_PORTS, VmNetwork
-from lab.net.vmswitch.config import FOLDER_VARIABLE, GuestNetwork, write_networks
+from lab.net.fabric.switch_config import FOLDER_VARIABLE, GuestNetwork, write_networks
 from lab.topology.networks import addresses
 from lab.topology.topology import Topology, Vm
 from protocol.vm_switch import GUEST_REQUESTS

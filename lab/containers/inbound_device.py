@@ -15,8 +15,8 @@ from pyroute2.netlink import NLM_F_ACK, NLM_F_REQUEST
 from pyroute2.netlink.exceptions import NetlinkError
 from pyroute2.netlink.rtnl import RTM_SETLINK
 
+from lab.net.fabric.shaping import ETHERTYPE_IP
 from lab.net.netns.nftables import DESTINATION_OFFSET, SOURCE_OFFSET
-from lab.net.netns.shaping import ETHERTYPE_IP
 
 INGRESS_HANDLE = 0xFFFF0000
 LAST_PRIORITY = 0xFFFF

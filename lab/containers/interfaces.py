@@ -17,11 +17,11 @@ from lab.containers.detour import Detour, Route
 from lab.containers.guests import guest_networks
 from lab.containers.inbound_device import inbound_device, inbound_name
 from lab.net.compose.addressing import dump_links, largest_mtu
+from lab.net.fabric.cuts import Cut, Rule, rules
 from lab.net.fabric.layout import COMPOSE, DEFAULT_PORTS
+from lab.net.fabric.shaping import Shape
 from lab.net.netns import nftables, provision
-from lab.net.netns.cuts import Cut, Rule, rules
 from lab.net.netns.relayed import relayed_faults, relayed_paths
-from lab.net.netns.shaping import Shape
 from lab.net.netns.wiring import link_shape, losses
 from lab.net.relay.faults import NetworkPath
 from lab.topology.fabric_support import DEFAULT_MTU, SETTINGS

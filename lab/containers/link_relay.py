@@ -12,8 +12,8 @@ import socket
 from functools import partial
 
 from lab.net.compose.addressing import load_links
+from lab.net.fabric.shaping import ETHERTYPE_IP
 from lab.net.netns.relayed import relay_topology
-from lab.net.netns.shaping import ETHERTYPE_IP
 from lab.net.relay import faults
 from lab.net.relay.frames import ip_addresses
 from lab.net.relay.io.frames import Path, offer_frames

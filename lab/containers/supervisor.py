@@ -40,8 +40,8 @@ from lab.deploy.shared_folder import (
     socket_path,
 )
 from lab.net.compose.addressing import STATE
+from lab.net.fabric.cuts import Cut
 from lab.net.netns import records
-from lab.net.netns.cuts import Cut
 from lab.process.home import LabRecord, locked, update_record
 from lab.process.namespaces import run_in_thread
 from lab.process.procfs import Process, is_running, stat

@@ -19,7 +19,7 @@ from lab.deploy.settling import until_new_lab_settled
 from lab.deploy.shared_folder import shared_lab
 from lab.deploy.supervisor import start_lab, stop_lab
 from lab.net.fabric.layout import COMPOSE, Fabric, Ports
-from lab.net.fabric.loopback import Loopback
+from lab.net.loopback.fabric import Loopback
 from lab.process.clock import cluster_shift_s
 from lab.process.home import Home, LabRecord
 from lab.process.interrupts import uninterrupted

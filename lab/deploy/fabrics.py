@@ -10,7 +10,7 @@ from lab.net.fabric.layout import COMPOSE, Fabric
 
 
 def _loopback() -> Fabric:
-    from lab.net.fabric.loopback import Loopback
+    from lab.net.loopback.fabric import Loopback
 
     return Loopback()
 

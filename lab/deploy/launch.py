@@ -20,9 +20,9 @@ from lab.deploy.links import Shaping, network_links
 from lab.deploy.relay import relay_argv, relay_record
 from lab.deploy.tokens import ensure_cluster_secret, secret_path, token_options
 from lab.net.fabric.layout import Layout, VmNetwork
+from lab.net.fabric.switch_config import GuestNetwork, write_networks
 from lab.net.relay import plan as relay_plan
 from lab.net.relay.plan import RELAY
-from lab.net.vmswitch.config import GuestNetwork, write_networks
 from lab.process.home import (
     RELAY_SOCKET,
     CoordinatorRecord,

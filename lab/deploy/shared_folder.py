@@ -26,7 +26,7 @@ from lab.process.procfs import Process, boot_id, stat
 from protocol.io.unix_path import short_path
 
 if TYPE_CHECKING:
-    from lab.net.netns.cuts import Cut
+    from lab.net.fabric.cuts import Cut
 
 FOLDER = Path("/var/lib/hvlab/lab-folder")
 HOST_VOLUMES = Path("/var/lib/hvlab-hosts")

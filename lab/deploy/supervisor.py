@@ -22,7 +22,7 @@ from lab.deploy.etcd import until_healthy
 from lab.deploy.fabrics import FABRICS
 from lab.deploy.winrm import restart_endpoint, start_endpoints
 from lab.net.fabric.layout import COMPOSE, Fabric
-from lab.net.vmswitch.config import running_switch
+from lab.net.fabric.switch_config import running_switch
 from lab.process.home import (
     CoordinatorRecord,
     Home,

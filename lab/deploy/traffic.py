@@ -6,8 +6,8 @@ from dataclasses import asdict
 
 from lab.common.errors import LabError
 from lab.deploy.shared_folder import ContainerStopped, ask_supervisor
+from lab.net.fabric.cuts import describe_cut
 from lab.net.fabric.layout import SUPERVISED
-from lab.net.netns.cuts import describe_cut
 from lab.net.netns.records import cuts
 from lab.net.traffic import ClassTraffic, container_traffic, read_class_traffic, totals_by_class
 from lab.process.home import LabRecord

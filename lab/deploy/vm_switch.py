@@ -5,7 +5,7 @@ import sys
 from pathlib import Path
 
 from lab.net.fabric.layout import Layout
-from lab.net.vmswitch.config import socket_path
+from lab.net.fabric.switch_config import socket_path
 
 
 def agent_options(

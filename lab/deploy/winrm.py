@@ -158,6 +158,6 @@ def _free_port(taken: Collection[int]) -> int:
 
 
 def _is_in_use(port: int) -> bool:
-    from lab.net.fabric.loopback import first_in_use  # deferred: slow to import
+    from lab.net.loopback.fabric import first_in_use  # deferred: slow to import
 
     return first_in_use([("TCP", WINRM_HOST, port)]) is not None

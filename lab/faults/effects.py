@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from lab.net.netns.cuts import Cut, VmCut, with_cut
+from lab.net.fabric.cuts import Cut, VmCut, with_cut
 
 
 @dataclass(frozen=True, slots=True)

@@ -27,7 +27,7 @@ from lab.faults.effects import (
 )
 from lab.faults.fabric_ops import operations_for
 from lab.faults.listing import Listing
-from lab.net.netns.cuts import Cut
+from lab.net.fabric.cuts import Cut
 from lab.net.netns.records import write_cuts
 from lab.process.home import FAULT_LIST, LabRecord
 from lab.process.procfs import descendants, is_running, send_signal

@@ -11,7 +11,7 @@ from collections.abc import Collection
 from lab.common.errors import LabError
 from lab.faults.effects import BlockedFile, Effect, SanDelay, SanPathCut, WitnessOffline
 from lab.faults.observing import ask_san
-from lab.net.netns.cuts import Cut, host_cuts
+from lab.net.fabric.cuts import Cut, host_cuts
 from lab.process.home import LabRecord
 from lab.process.procfs import is_running
 

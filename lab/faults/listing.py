@@ -14,7 +14,7 @@ from lab.faults.effects import (
     Starved,
     in_force,
 )
-from lab.net.netns.cuts import Cut, VmCut
+from lab.net.fabric.cuts import Cut, VmCut
 from lab.process.procfs import Process
 
 HISTORY_MAX = 200

@@ -14,8 +14,8 @@ from lab.faults.interface import Fault, FaultList
 from lab.faults.storage import CutSan
 from lab.faults.vm_targets import fetch_linux_vms
 from lab.faults.wires import faults as network_faults
+from lab.net.fabric.cuts import Cut, VmCut
 from lab.net.netns import records
-from lab.net.netns.cuts import Cut, VmCut
 from lab.process.home import LabRecord
 from lab.topology.marked_yaml import did_you_mean
 from protocol.api.vms import Vm

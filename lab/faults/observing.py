@@ -6,8 +6,8 @@ from typing import Any
 from lab.common.errors import LabError
 from lab.faults import san_admin, witness_folders
 from lab.faults.effects import Effect, Killed, Paused, SanDelay, SanPathCut, WitnessOffline
+from lab.net.fabric.cuts import Cut, VmCut
 from lab.net.netns import records
-from lab.net.netns.cuts import Cut, VmCut
 from lab.process.home import LabRecord, ProgramRecord
 from lab.process.procfs import is_frozen, is_running, stat
 from protocol.io import timeouts

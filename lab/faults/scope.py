@@ -14,7 +14,7 @@ from lab.faults.effects import (
     Starved,
 )
 from lab.faults.listing import ListedFault
-from lab.net.netns.cuts import Cut
+from lab.net.fabric.cuts import Cut
 from lab.topology.constants import SAN
 
 

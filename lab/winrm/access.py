@@ -4,7 +4,7 @@ import base64
 import hmac
 from collections.abc import Collection, Iterable
 
-from lab.net.netns.cuts import Cut
+from lab.net.fabric.cuts import Cut
 from lab.process.home import WINRM_USER
 from lab.topology.topology import Topology
 

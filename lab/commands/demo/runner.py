@@ -26,7 +26,7 @@ from lab.console_host.launch import listen, start_console
 from lab.deploy.cluster import Data, prepare_linux_guests
 from lab.deploy.form_cluster import bring_up, keep_logs
 from lab.deploy.supervisor import stop_lab
-from lab.net.vmswitch.config import running_switch
+from lab.net.fabric.switch_config import running_switch
 from lab.process.home import Home, LabRecord
 from lab.process.interrupts import cancel_on_signals, uninterrupted
 from lab.process.procfs import descendants, is_running

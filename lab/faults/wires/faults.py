@@ -13,16 +13,16 @@ from pathlib import Path
 
 from lab.common.errors import LabError, UnknownNode
 from lab.deploy import shared_folder
+from lab.net.fabric.cuts import Cut, Direction, host_cuts, spare_tunnels, with_cut
 from lab.net.fabric.layout import DEFAULT_PORTS, SUPERVISED
+from lab.net.fabric.switch_config import container_folder
 from lab.net.netns import records
 from lab.net.netns import relayed as detours
-from lab.net.netns.cuts import Cut, Direction, host_cuts, spare_tunnels, with_cut
 from lab.net.netns.plan import hosts
 from lab.net.relay.client import request_relay
 from lab.net.relay.faults import Fault, classes_of, dump, faults_of
 from lab.net.relay.plan import Listener, load
 from lab.net.vmswitch import control
-from lab.net.vmswitch.config import container_folder
 from lab.process.home import Home, LabRecord, locked
 from lab.topology.fabric_support import KERNEL_RATE_MIN
 from lab.topology.marked_yaml import did_you_mean

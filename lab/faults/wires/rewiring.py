@@ -10,9 +10,9 @@ from lab.common.errors import LabError
 from lab.deploy.launch import Programs
 from lab.deploy.relay import relay_argv, relay_record
 from lab.deploy.supervisor import READY_TIMEOUT_S
+from lab.net.fabric.cuts import Cut
 from lab.net.fabric.layout import DEFAULT_PORTS
 from lab.net.netns import nftables, provision, records
-from lab.net.netns.cuts import Cut
 from lab.net.netns.plan import plan
 from lab.net.netns.wiring import LinkConfig, link_config
 from lab.net.relay.client import request_relay

@@ -8,7 +8,7 @@ from pathlib import Path
 from agent.network.io.switch_link import connect_console
 from agent.vm.qemu.console_tail import printable_lines
 from lab.common.errors import LabError
-from lab.net.vmswitch.config import socket_path
+from lab.net.fabric.switch_config import socket_path
 from lab.net.vmswitch.io.links import read_messages
 from protocol.errors import ProtocolError
 from protocol.vm_switch import PAYLOAD_BYTES_MAX, Attach, Data, Watch, encode

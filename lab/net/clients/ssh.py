@@ -12,7 +12,7 @@ from pathlib import Path
 from cli.io.client import Client as Api
 from lab.common.errors import LabError
 from lab.net.clients.access import find_access
-from lab.net.vmswitch.config import NAME as VM_SWITCH
+from lab.net.fabric.switch_config import NAME as VM_SWITCH
 from lab.net.vmswitch.ssh_key import INSTALL_SSH, ensure_key
 from lab.process.home import LabRecord
 from lab.process.namespaces import run_in_namespace

@@ -1,5 +1,5 @@
-"""Fabrics, which provide a lab's networks.
+"""What the fabrics `loopback`, `netns` and `compose` share. `lab.deploy.fabrics` lists them.
 
-`layout` defines the interface, `loopback` is the default implementation, and `lab.deploy.fabrics`
-lists all of them.
+`layout` defines their interface. `shaping` and `cuts` describe the kernel's queues and the link
+faults, and `switch_config` the VM switch's networks.
 """

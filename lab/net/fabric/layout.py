@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Protocol
 
-from lab.net.vmswitch.config import GuestNetwork
+from lab.net.fabric.switch_config import GuestNetwork
 from lab.process.home import Home
 from lab.topology.constants import COMPOSE as COMPOSE
 from lab.topology.constants import SAN

@@ -10,9 +10,9 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from lab.common.errors import LabError
+from lab.net.fabric.cuts import Rule
 from lab.net.fabric.layout import DEFAULT_PORTS, Layout, Ports
 from lab.net.netns import records
-from lab.net.netns.cuts import Rule
 from lab.net.netns.naming import Names, tags
 from lab.net.netns.plan import Plan, layout_of, plan
 from lab.net.netns.wiring import link_config

@@ -11,8 +11,8 @@ from pyroute2 import IPRoute
 from pyroute2.netlink.exceptions import NetlinkError
 
 from lab.net.fabric.layout import DEFAULT_PORTS
+from lab.net.fabric.shaping import shape
 from lab.net.netns import nftables, provision
-from lab.net.netns.shaping import shape
 from lab.process.namespaces import enter_new_namespace, run_in_thread
 from lab.topology.networks import Queue, TrafficClass
 

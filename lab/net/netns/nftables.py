@@ -25,7 +25,7 @@ from pyroute2.netlink.nfnetlink.nftsocket import (
 from pyroute2.nftables.expressions import genex, verdict
 from pyroute2.nftables.main import NFTables
 
-from lab.net.netns.cuts import Rule
+from lab.net.fabric.cuts import Rule
 from lab.net.vmswitch.forwarding import ARP, IPV4
 from lab.process.namespaces import run_in_namespace
 

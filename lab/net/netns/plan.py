@@ -7,10 +7,10 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from lab.net.fabric.layout import Layout, Ports
+from lab.net.fabric.shaping import RATE_MAX, Shape, shape
+from lab.net.fabric.switch_config import GuestNetwork
 from lab.net.netns import naming
 from lab.net.netns.naming import OPERATORS, OPERATORS_NUMBER, Names
-from lab.net.netns.shaping import RATE_MAX, Shape, shape
-from lab.net.vmswitch.config import GuestNetwork
 from lab.topology.networks import addresses, hosts_on, nic
 from lab.topology.san import SAN
 from lab.topology.topology import Topology

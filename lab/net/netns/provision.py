@@ -11,9 +11,7 @@ from typing import Any
 from pyroute2 import IPRoute
 from pyroute2.netlink.exceptions import NetlinkError
 
-from lab.net.netns.naming import port_index
-from lab.net.netns.plan import Nic, Plan
-from lab.net.netns.shaping import (
+from lab.net.fabric.shaping import (
     DEFAULT_MINOR,
     ETHERTYPE_ARP,
     MINORS,
@@ -23,6 +21,8 @@ from lab.net.netns.shaping import (
     Match,
     Shape,
 )
+from lab.net.netns.naming import port_index
+from lab.net.netns.plan import Nic, Plan
 from lab.process.namespaces import (
     create_namespace,
     list_namespaces,

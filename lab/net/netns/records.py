@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from agent.network.io.carrier import write_no_carrier
-from lab.net.netns.cuts import Cut, host_cuts
+from lab.net.fabric.cuts import Cut, host_cuts
 from lab.net.netns.naming import Names
 from lab.process.home import Home
 from protocol.io.atomic_file import SHARED_MODE, replace_file

@@ -6,11 +6,11 @@ delay, half duplex, and rate limits between two specific hosts. All other frames
 
 from collections.abc import Iterable, Mapping
 
+from lab.net.fabric.cuts import Cut, Rule
 from lab.net.fabric.layout import Ports
-from lab.net.netns.cuts import Cut, Rule
+from lab.net.fabric.shaping import TCP, ports_of
 from lab.net.netns.naming import port_index
 from lab.net.netns.plan import port_of
-from lab.net.netns.shaping import TCP, ports_of
 from lab.net.relay.faults import Fault, NetworkPath, faults_of
 from lab.net.relay.network import NetworkModel
 from lab.net.relay.plan import Listener

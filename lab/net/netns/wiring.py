@@ -3,12 +3,12 @@
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 
+from lab.net.fabric.cuts import TUNNEL_MARK, Cut, Rule, TunnelSparingCut, rules
 from lab.net.fabric.layout import DEFAULT_PORTS, Ports
-from lab.net.netns.cuts import TUNNEL_MARK, Cut, Rule, TunnelSparingCut, rules
+from lab.net.fabric.shaping import RATE_MAX, TCP, Shape, shape
 from lab.net.netns.plan import MTU, Plan, fastest_rate_on, layout_of, port_of
 from lab.net.netns.relayed import faults, relayed_faults, relayed_paths
 from lab.net.netns.relayed import rules as detour_rules
-from lab.net.netns.shaping import RATE_MAX, TCP, Shape, shape
 from lab.net.relay.faults import Fault, NetworkPath, nic_limits
 from lab.topology.networks import hosts_on
 from lab.topology.networks import nic as nic_settings

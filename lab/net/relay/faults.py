@@ -4,8 +4,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import asdict, dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
+from lab.net.fabric.cuts import Cut, TunnelSparingCut
 from lab.net.links.impairment import CLEAN, Impairment
-from lab.net.netns.cuts import Cut, TunnelSparingCut
 from lab.net.relay.plan import Listener
 from lab.topology.networks import MANAGEMENT_MINIMUM, Queue, TrafficClass, nic
 

@@ -15,7 +15,7 @@ from lab.net.links.impairment import impairment_between
 from lab.topology.networks import TrafficClass, hosts_on
 
 if TYPE_CHECKING:
-    from lab.net.vmswitch.config import GuestNetwork
+    from lab.net.fabric.switch_config import GuestNetwork
     from lab.topology.topology import Topology
 
 RELAY = "relay"

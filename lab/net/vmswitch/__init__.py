@@ -2,5 +2,5 @@
 
 Workers connect their guests' network adapters and serial consoles to it. Start with `port` for
 admission and the holding of frames, `forwarding`, `vlans`, `faults` and `dhcp` for what happens to
-a frame, and `config` for how it is started. `io` has the sockets and the uplinks.
+a frame. `io` has the sockets and the uplinks.
 """

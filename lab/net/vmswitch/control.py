@@ -4,9 +4,9 @@ import json
 from pathlib import Path
 
 from cli.errors import Inconclusive
-from lab.net.netns.cuts import Cut
+from lab.net.fabric.cuts import Cut
+from lab.net.fabric.switch_config import NAME, control_path
 from lab.net.relay.client import REPLY_TIMEOUT_S, exchange_line
-from lab.net.vmswitch.config import NAME, control_path
 
 
 def reload_cuts(folder: Path) -> None:

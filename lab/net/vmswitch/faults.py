@@ -9,10 +9,10 @@ import random
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 
+from lab.net.fabric.cuts import Cut, VmCut
 from lab.net.links.impairment import Impairment
 from lab.net.links.link import Link
 from lab.net.links.queues import Packet
-from lab.net.netns.cuts import Cut, VmCut
 from lab.net.vmswitch.forwarding import transport_ports
 from lab.topology.networks import TrafficClass
 

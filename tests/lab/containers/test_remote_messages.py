@@ -14,7 +14,7 @@ from lab.containers.remote_messages import (
     decode_request,
     encode,
 )
-from lab.net.fabric.loopback import Loopback
+from lab.net.loopback.fabric import Loopback
 from lab.process.home import Home
 from lab.topology.topology import parse_topology
 from lab.verify.chaos.storage.rounds import Outcome

@@ -10,7 +10,7 @@ from lab.deploy import san as san_launching
 from lab.deploy.launch import Programs
 from lab.deploy.provisioning import cluster_request
 from lab.net.fabric.layout import Ports
-from lab.net.fabric.loopback import lay_out
+from lab.net.loopback.fabric import lay_out
 from lab.process.home import SanRecord
 from lab.topology.topology import parse_topology
 

@@ -3,7 +3,7 @@ from pathlib import Path
 import pytest
 
 from lab.deploy.reaper import Reaper
-from lab.net.fabric.loopback import Loopback
+from lab.net.loopback.fabric import Loopback
 from lab.process.home import Home
 from lab.topology.topology import parse_topology
 

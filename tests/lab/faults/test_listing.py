@@ -5,7 +5,7 @@ import json
 from lab.faults.effects import Killed, Paused, SanDelay, Starved, WitnessOffline, in_force
 from lab.faults.listing import HISTORY_MAX, Listing
 from lab.faults.observing import LOCAL_KINDS
-from lab.net.netns.cuts import Cut
+from lab.net.fabric.cuts import Cut
 from lab.process.procfs import Process
 
 CUT = Cut(host="node1", network="csv")

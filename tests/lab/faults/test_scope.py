@@ -5,7 +5,7 @@ import pytest
 from lab.faults.effects import Killed, Paused, SanPathCut
 from lab.faults.listing import ListedFault
 from lab.faults.scope import HealScope
-from lab.net.netns.cuts import Cut
+from lab.net.fabric.cuts import Cut
 from lab.process.procfs import Process
 
 LINK = Cut(host="node1", network="lan")

@@ -7,8 +7,8 @@ from lab.common.errors import LabError
 from lab.faults.active import ActiveFaults
 from lab.faults.network import LinkFault, Partition
 from lab.faults.vm_targets import linux_vms
+from lab.net.fabric.cuts import describe_cut
 from lab.net.netns import records
-from lab.net.netns.cuts import describe_cut
 from lab.process.home import LabRecord
 
 HOSTS = ["node1", "node2"]

@@ -6,7 +6,7 @@ from lab.common.errors import LabError, TopologyError
 from lab.containers.compose_file import document
 from lab.deploy.launch import Programs
 from lab.net.fabric.layout import Ports
-from lab.net.fabric.loopback import lay_out
+from lab.net.loopback.fabric import lay_out
 from lab.topology.changes import Kind, compare, settings_of
 from lab.topology.topology import dump_topology, parse_topology
 

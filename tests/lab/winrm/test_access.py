@@ -5,7 +5,7 @@ import base64
 import pytest
 
 from lab.deploy.cluster import make_topology
-from lab.net.netns.cuts import Cut
+from lab.net.fabric.cuts import Cut
 from lab.winrm.access import is_cut_off, is_valid_basic, management_networks
 
 

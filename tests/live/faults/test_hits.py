@@ -8,7 +8,7 @@ import pytest
 from hvlab import Inconclusive, Lab
 from lab.containers.detour import Detour
 from lab.containers.interfaces import Interfaces
-from lab.net.netns.cuts import Cut
+from lab.net.fabric.cuts import Cut
 from lab.process.home import read_record
 from lab.process.namespaces import run_in_namespace
 from lab.topology.topology import load_topology

@@ -26,8 +26,8 @@ from lab.faults.wires.faults import listeners, replace_all
 from lab.faults.wires.probing import Endpoint
 from lab.net.compose import DETOUR_SOCKET
 from lab.net.compose.addressing import largest_mtu
-from lab.net.fabric.loopback import Loopback
-from lab.net.netns.cuts import Cut
+from lab.net.fabric.cuts import Cut
+from lab.net.loopback.fabric import Loopback
 from lab.net.netns.fabric import NetnsFabric
 from lab.net.relay.plan import PROBES
 from lab.net.traffic import container_traffic, read_class_traffic, totals_by_class

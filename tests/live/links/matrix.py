@@ -9,7 +9,7 @@ import statistics
 from dataclasses import dataclass
 from functools import partial
 
-from lab.net.netns.cuts import Cut
+from lab.net.fabric.cuts import Cut
 from lab.topology.fabric_support import SETTINGS, Unsupported
 from tests.live.links.fabrics import FABRICS
 from tests.live.links.traffic import Flow, run_traffic

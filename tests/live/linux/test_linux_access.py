@@ -20,7 +20,7 @@ from cli.io.client import Client
 from lab.commands.demo.driver import DemoDriver
 from lab.commands.demo.linux import LinuxDemo
 from lab.commands.demo.report import Report
-from lab.net.vmswitch.config import running_switch
+from lab.net.fabric.switch_config import running_switch
 from lab.process.namespaces import run_in_namespace
 from lab.process.procfs import descendants, is_running
 from tests.console.driver import ConsoleLab, chromium, open_console

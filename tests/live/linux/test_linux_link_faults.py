@@ -12,7 +12,7 @@ from pyroute2 import IPRoute
 
 from agent.network.io.switch_link import connect_console
 from lab.deploy.settling import api_of
-from lab.net.vmswitch.config import running_switch, socket_path
+from lab.net.fabric.switch_config import running_switch, socket_path
 from lab.process.namespaces import run_in_namespace
 from lab.process.procfs import send_signal
 from protocol.vm_switch import Data, MessageReader, Watch, encode, guest_address

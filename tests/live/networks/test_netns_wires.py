@@ -9,10 +9,10 @@ import time
 import pytest
 
 from lab.faults.wires.probing import Endpoint, Probe
+from lab.net.fabric.cuts import Cut, rules
 from lab.net.fabric.layout import DEFAULT_PORTS
 from lab.net.links.impairment import Impairment
 from lab.net.netns import records
-from lab.net.netns.cuts import Cut, rules
 from lab.net.netns.nftables import replace
 from lab.net.netns.plan import port_of
 from lab.net.relay.plan import PROBE_PORT

@@ -24,7 +24,7 @@ from lab.deploy.supervisor import (
     stop_lab,
 )
 from lab.net.fabric.layout import Ports
-from lab.net.fabric.loopback import Loopback
+from lab.net.loopback.fabric import Loopback
 from lab.process.home import Home, LabRecord, locked, update_record
 from lab.process.procfs import descendants, is_running
 from lab.process.procfs import stat as process_stat
@@ -294,7 +294,7 @@ async def test_a_lab_outlives_its_launcher_and_can_still_print(home: Home) -> No
 import asyncio, sys
 from lab.process.home import Home
 from lab.net.fabric.layout import Ports
-from lab.net.fabric.loopback import Loopback
+from lab.net.loopback.fabric import Loopback
 from lab.deploy.launch import Programs
 from lab.deploy.supervisor import start_lab
 from lab.topology.topology import parse_topology

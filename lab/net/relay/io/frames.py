@@ -13,10 +13,10 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from lab.net.fabric.layout import DEFAULT_PORTS
+from lab.net.fabric.shaping import ports_of
 from lab.net.links.link import Delivery
 from lab.net.netns.plan import port_of
 from lab.net.netns.relayed import mark
-from lab.net.netns.shaping import ports_of
 from lab.net.relay.faults import NetworkPath
 from lab.net.relay.frames import VNET_HEADER, VnetHeader, classify
 from lab.net.relay.io.switch import Switch

@@ -10,7 +10,7 @@ import os
 import sys
 from pathlib import Path
 
-from lab.net.vmswitch.config import NAME, write_process
+from lab.net.fabric.switch_config import NAME, write_process
 
 
 def main() -> int:

@@ -9,8 +9,8 @@ from collections.abc import Callable
 from functools import partial
 from ipaddress import IPv4Address, IPv4Interface, IPv4Network
 
+from lab.net.fabric.switch_config import GuestNetwork
 from lab.net.vmswitch import dhcp, dns
-from lab.net.vmswitch.config import GuestNetwork
 from lab.net.vmswitch.faults import CLIENTS, Station, Transit
 from lab.net.vmswitch.forwarding import (
     ARP,

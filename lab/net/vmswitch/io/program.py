@@ -17,7 +17,7 @@ import uvloop
 
 from cli.docker_commands import FOLDER_VARIABLE as LAB_FOLDER_VARIABLE
 from lab.common.errors import LabError
-from lab.net.vmswitch.config import GuestNetwork, control_path, read_networks, socket_path
+from lab.net.fabric.switch_config import GuestNetwork, control_path, read_networks, socket_path
 from lab.net.vmswitch.io.consoles import ConsolePort
 from lab.net.vmswitch.io.faults import FaultDriver
 from lab.net.vmswitch.io.links import read_messages, serve_worker

@@ -6,9 +6,9 @@ import pytest
 
 from lab.common.errors import LabError, UnknownNode
 from lab.faults.wires.faults import build_cuts, build_slowdowns, cut
+from lab.net.fabric.cuts import Cut, describe_cut, with_cut
 from lab.net.fabric.layout import Ports
-from lab.net.fabric.loopback import lay_out
-from lab.net.netns.cuts import Cut, describe_cut, with_cut
+from lab.net.loopback.fabric import lay_out
 from lab.net.relay.plan import dump, layout_listeners
 from lab.process.home import LabRecord, RelayRecord
 from lab.topology.topology import load_topology

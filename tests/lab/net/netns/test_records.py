@@ -1,7 +1,7 @@
 from pathlib import Path
 
+from lab.net.fabric.cuts import Cut
 from lab.net.netns import records
-from lab.net.netns.cuts import Cut
 from lab.process.home import Home
 
 MADE = records.Allocation(

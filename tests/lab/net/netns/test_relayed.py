@@ -1,11 +1,11 @@
 import pytest
 
+from lab.net.fabric.cuts import Cut
 from lab.net.fabric.layout import DEFAULT_PORTS
-from lab.net.netns.cuts import Cut
+from lab.net.fabric.shaping import RATE_MAX, Shape
 from lab.net.netns.naming import Names
 from lab.net.netns.plan import plan
 from lab.net.netns.relayed import mark, relay_topology, relayed_paths, rules
-from lab.net.netns.shaping import RATE_MAX, Shape
 from lab.net.netns.wiring import LinkConfig, LinkEnd, link_config
 from lab.net.relay.faults import NetworkPath
 from lab.net.relay.network import NetworkModel

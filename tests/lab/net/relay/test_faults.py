@@ -1,6 +1,6 @@
+from lab.net.fabric.cuts import Cut
 from lab.net.fabric.layout import Ports
 from lab.net.links.impairment import Impairment
-from lab.net.netns.cuts import Cut
 from lab.net.relay.faults import (
     Fault,
     NetworkPath,

@@ -2,8 +2,8 @@ import weakref
 
 import pytest
 
+from lab.net.fabric.cuts import Cut, spare_tunnels
 from lab.net.links.impairment import Impairment
-from lab.net.netns.cuts import Cut, spare_tunnels
 from lab.net.relay.faults import Fault, NetworkPath, dump, faults_of, load
 from lab.net.relay.network import NetworkModel
 from lab.topology.networks import TrafficClass

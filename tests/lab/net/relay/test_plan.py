@@ -1,5 +1,5 @@
 from lab.net.fabric.layout import Ports
-from lab.net.fabric.loopback import lay_out
+from lab.net.loopback.fabric import lay_out
 from lab.net.relay.plan import (
     dump,
     layout_listeners,

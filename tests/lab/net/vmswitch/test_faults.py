@@ -6,7 +6,7 @@ from ipaddress import IPv4Address
 
 import pytest
 
-from lab.net.netns.cuts import Cut, VmCut
+from lab.net.fabric.cuts import Cut, VmCut
 from lab.net.vmswitch.faults import CLIENTS, FrameFaults, Station, Transit
 from lab.net.vmswitch.forwarding import ARP, BROADCAST, IPV4, concerns, transport_ports
 

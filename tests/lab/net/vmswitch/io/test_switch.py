@@ -19,9 +19,9 @@ from agent.network.io.switch_link import (
     connect_tunnel,
 )
 from lab.net.clients.serial_console import SerialConsole
-from lab.net.netns.cuts import Cut
+from lab.net.fabric.cuts import Cut
+from lab.net.fabric.switch_config import GuestNetwork, socket_path
 from lab.net.netns.records import write_cuts
-from lab.net.vmswitch.config import GuestNetwork, socket_path
 from lab.net.vmswitch.control import read_hits, reload_cuts
 from lab.net.vmswitch.forwarding import BROADCAST, IPV4
 from lab.net.vmswitch.io.program import VmSwitch

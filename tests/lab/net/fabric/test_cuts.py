@@ -1,6 +1,6 @@
+from lab.net.fabric.cuts import Cut, Rule, rules, with_cut
 from lab.net.fabric.layout import DEFAULT_PORTS
-from lab.net.netns.cuts import Cut, Rule, rules, with_cut
-from lab.net.netns.shaping import TCP, UDP
+from lab.net.fabric.shaping import TCP, UDP
 
 WHOLE = Cut(host="n1", network="csv")
 

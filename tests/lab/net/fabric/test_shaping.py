@@ -1,5 +1,5 @@
 from lab.net.fabric.layout import DEFAULT_PORTS
-from lab.net.netns.shaping import (
+from lab.net.fabric.shaping import (
     BURST_S_MAX,
     ETHERTYPE_ARP,
     PACKET_MAX,

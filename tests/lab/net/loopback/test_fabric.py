@@ -7,7 +7,7 @@ import pytest
 
 from lab.common.errors import LabError
 from lab.net.fabric.layout import Ports, VmNetwork
-from lab.net.fabric.loopback import Loopback, first_in_use, lay_out
+from lab.net.loopback.fabric import Loopback, first_in_use, lay_out
 from lab.net.relay.plan import layout_listeners
 from lab.process.home import Home
 from lab.topology.networks import TrafficClass

@@ -4,7 +4,7 @@ import io
 
 from rich.console import Console
 
-from lab.bench.migration.interference import (
+from lab.bench.storage.interference import (
     RATES,
     Interference,
     InterferenceSamples,

@@ -15,13 +15,13 @@ from dataclasses import dataclass
 
 from lab.common.errors import LabError
 from lab.net.fabric.layout import DEFAULT_PORTS, Layout, Ports, VmNetwork
+from lab.net.fabric.switch_config import GuestNetwork
 from lab.net.relay.plan import (
     backend_address,
     layout_listeners,
     relayed_networks,
 )
 from lab.net.tcp_table import tcp_sockets
-from lab.net.vmswitch.config import GuestNetwork
 from lab.process.home import Home, LabRecord, find_record
 from lab.topology.topology import Topology
 

@@ -208,7 +208,7 @@ def _rules(cut: Cut, ports: Ports, port_of: PortLookup) -> Iterator[Rule]:
 def _selectors(cut: Cut, ports: Ports) -> Iterator[Rule]:
     """Yield rules with only the transports and ports that a cut matches."""
     # Deferred: slow to import, and every command that lists a fault needs this module.
-    from lab.net.netns.shaping import ICMP, TCP, UDP, ports_of
+    from lab.net.fabric.shaping import ICMP, TCP, UDP, ports_of
     from lab.topology.networks import TrafficClass
 
     if cut.kind == TrafficClass.CLIENT.value and not cut.port:
