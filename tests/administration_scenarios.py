@@ -18,7 +18,7 @@ from lab.verify.simulation.faults.catalog import Cut
 from lab.verify.simulation.invariants import quorum
 from lab.verify.simulation.invariants.stability import check_stability
 from lab.verify.simulation.invariants.status import check_status, watch_vote_counts
-from lab.verify.simulation.invariants.votes import Violation
+from lab.verify.simulation.violation import Violation
 from lab.verify.simulation.witness import witness_path
 from protocol.names import QuorumMode, Timing
 from protocol.windows.personalities import Personality

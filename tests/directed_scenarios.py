@@ -24,9 +24,9 @@ from lab.verify.simulation.faults.catalog import (
     drop_outbound,
     isolate,
 )
-from lab.verify.simulation.invariants.votes import Violation
 from lab.verify.simulation.operators import wave_vm
 from lab.verify.simulation.store import Outcome
+from lab.verify.simulation.violation import Violation
 from protocol.messages import Heartbeat, HeartbeatAnswer, StartVm
 from protocol.names import AttemptId, ClusterId, Epoch, NodeName, Step, Term, Timing, Verify, VmName
 

@@ -17,8 +17,8 @@ from lab.verify.simulation.faults.catalog import (
     paths_between,
 )
 from lab.verify.simulation.invariants.status import answering_coordinator
-from lab.verify.simulation.invariants.votes import Violation
 from lab.verify.simulation.operators import PURE_POST_COPY, wave_vm
+from lab.verify.simulation.violation import Violation
 from protocol.names import NetworkName, NodeName, Timing, Verify, VmName
 
 VM = VmName("vm1")

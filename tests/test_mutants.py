@@ -8,7 +8,7 @@ import pytest
 from lab.verify.selftest.matrix.cells import Cell
 from lab.verify.selftest.matrix.moments import Moment
 from lab.verify.simulation.cluster import SimCluster
-from lab.verify.simulation.invariants.votes import Violation
+from lab.verify.simulation.violation import Violation
 from tests import administration_scenarios as administration
 from tests import (
     directed_scenarios,

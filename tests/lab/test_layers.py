@@ -1,6 +1,9 @@
 """Imports inside `lab` point from higher layers to lower ones."""
 
-from tests.support.imports import import_graph
+from collections import defaultdict
+from graphlib import TopologicalSorter
+
+from tests.support.imports import ROOT, import_graph
 
 # Lowest first. A module may import its own layer and those before it. Its longest prefix counts.
 LAYERS = (
@@ -28,6 +31,29 @@ def test_no_module_imports_a_higher_layer():
     }
 
     assert upward == set()
+
+
+def folders(module):
+    parts = module.split(".")
+    return parts if ROOT.joinpath(*parts).is_dir() else parts[:-1]
+
+
+def test_no_layer_hides_a_circle_of_its_folders():
+    """A folder's `io` counts apart, because it may use what is built on the folder's pure code."""
+
+    def part(path, depth):
+        return ".".join(path[: depth + 1]) + (".io" if "io" in path[depth + 1 :] else "")
+
+    graph = defaultdict(set)
+    for module, imported in import_graph("lab").items():
+        for name in imported:
+            ours, theirs = folders(module), folders(name)
+            are_same = [one == other for one, other in zip(ours, theirs, strict=False)]
+            if False in are_same and (depth := are_same.index(False)) > 1:
+                graph[part(ours, depth)].add(part(theirs, depth))
+
+    assert graph["lab.net.netns"]
+    TopologicalSorter(graph).prepare()  # raises CycleError, which names the folders
 
 
 def test_only_entry_points_import_the_self_tests():

@@ -29,7 +29,7 @@ from lab.verify.scenarios.judged.schedule import (
 from lab.verify.scenarios.simulated.runner import HEALTHY, SimScenarioRunner
 from lab.verify.simulation.cluster import SimCluster
 from lab.verify.simulation.invariants.quorum import cluster_row
-from lab.verify.simulation.invariants.votes import Violation
+from lab.verify.simulation.violation import Violation
 from protocol.names import AttemptId, QuorumMode, Step
 
 RUN_DURATION_S = 600.0

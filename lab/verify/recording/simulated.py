@@ -34,8 +34,8 @@ from lab.verify.simulation.agent import SimAgent
 from lab.verify.simulation.cluster import ClusterHook, SimCluster, no_hook
 from lab.verify.simulation.coordinator import CoordinatorProcess
 from lab.verify.simulation.invariants.status import answering_coordinator
-from lab.verify.simulation.invariants.votes import Violation
 from lab.verify.simulation.storage.san import AcceptedWrite
+from lab.verify.simulation.violation import Violation
 from protocol.vm_settings.host import MIGRATIONS_MAX
 from protocol.windows.personalities import Feature
 

@@ -29,8 +29,8 @@ from lab.verify.scenarios.script_checks import find_error
 from lab.verify.scenarios.simulated.preparation import prepare
 from lab.verify.scenarios.simulated.runner import HEALTHY, SETTLED, SimScenarioRunner
 from lab.verify.simulation.cluster import ClusterHook, no_hook
-from lab.verify.simulation.invariants.votes import Violation
 from lab.verify.simulation.topology.model import name_list
+from lab.verify.simulation.violation import Violation
 from protocol.io.text_file import read_text_file
 
 SCRIPT_BYTES_MAX = 4 * 2**20

@@ -18,7 +18,6 @@ from lab.verify.simulation.coordinator import SimCoordinator
 from lab.verify.simulation.guest import SimWorker
 from lab.verify.simulation.invariants.checker import CheckedStore, Checker
 from lab.verify.simulation.invariants.storage import StorageChecks
-from lab.verify.simulation.invariants.votes import Violation
 from lab.verify.simulation.net import Network, NetworkNoise
 from lab.verify.simulation.node import SimMachine
 from lab.verify.simulation.saved import SavedFiles
@@ -26,6 +25,7 @@ from lab.verify.simulation.storage.disk_history import DiskHistory
 from lab.verify.simulation.storage.ledger import Ledger
 from lab.verify.simulation.storage.san import BLOCK_BYTES, SimSan
 from lab.verify.simulation.store import RELIABLE, RequestNoise, SimStore
+from lab.verify.simulation.violation import Violation
 from lab.verify.simulation.witness import SimWitness
 from lab.verify.simulation.world import Clock, World
 from protocol.codec import decode, encode

@@ -10,7 +10,7 @@ from agent.actions import NodeRecord
 from agent.config import AgentConfig, Limits
 from lab.verify.simulation.agent import SimAgent
 from lab.verify.simulation.guest import SimWorker
-from lab.verify.simulation.invariants.votes import Violation
+from lab.verify.simulation.violation import Violation
 from lab.verify.simulation.vms import SimVm
 from lab.verify.simulation.world import Clock
 from protocol.names import Endpoint, Hold, Incarnation, NodeName

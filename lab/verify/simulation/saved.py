@@ -8,7 +8,7 @@ from agent import events
 from agent.actions import CreateVm
 from agent.vm.save_events import RemoveState, StateNotWritten, StateWritten, WriteState
 from lab.verify.simulation.guest import SimWorker
-from lab.verify.simulation.invariants.votes import Violation
+from lab.verify.simulation.violation import Violation
 from protocol.names import Epoch, VmName, VmSpec
 
 if TYPE_CHECKING:

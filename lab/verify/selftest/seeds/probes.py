@@ -19,8 +19,8 @@ from lab.verify.simulation.cluster import SimCluster
 from lab.verify.simulation.faults.catalog import Cut
 from lab.verify.simulation.faults.storage import LosePath, PreemptKey, StallPath
 from lab.verify.simulation.invariants import liveness
-from lab.verify.simulation.invariants.votes import Violation
 from lab.verify.simulation.storage.san import PORTALS
+from lab.verify.simulation.violation import Violation
 from protocol.names import NodeName, VmName
 from protocol.windows.personalities import Feature
 

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from lab.verify.simulation.guest import SimWorker
-from lab.verify.simulation.invariants.votes import Violation
+from lab.verify.simulation.violation import Violation
 
 
 class AbortChecker:

@@ -16,9 +16,10 @@ from lab.verify.simulation.invariants.aborts import AbortChecker
 from lab.verify.simulation.invariants.continuity import check_continuity
 from lab.verify.simulation.invariants.limits import SlotChecker, check_assigned, check_throttle
 from lab.verify.simulation.invariants.moves import MoveChecker
-from lab.verify.simulation.invariants.votes import Violation, VoteChecker, with_id
+from lab.verify.simulation.invariants.votes import VoteChecker
 from lab.verify.simulation.running_guests import RunningGuests
 from lab.verify.simulation.store import MemoryStore, Writes
+from lab.verify.simulation.violation import Violation, with_id
 from lab.verify.simulation.world import World
 from protocol.messages import (
     CommitRequest,

@@ -5,7 +5,7 @@ memory.
 from collections.abc import Mapping
 
 from lab.verify.simulation.guest import SimWorker
-from lab.verify.simulation.invariants.votes import Violation
+from lab.verify.simulation.violation import Violation
 from protocol.names import AttemptId
 
 

@@ -4,8 +4,8 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from lab.verify.simulation.guest import SimWorker
-from lab.verify.simulation.invariants.votes import Violation
 from lab.verify.simulation.store import MemoryStore
+from lab.verify.simulation.violation import Violation
 from protocol.windows.personalities import Feature, Personality
 
 

@@ -8,9 +8,9 @@ from collections.abc import Callable
 
 from coordinator.store.group_rows import group_key
 from lab.verify.simulation.cluster import SimCluster
-from lab.verify.simulation.invariants.votes import Violation
 from lab.verify.simulation.storage.san import SILENCE_S
 from lab.verify.simulation.storage.volume_operators import volume_problems
+from lab.verify.simulation.violation import Violation
 from protocol.names import VmName
 
 NETWORK_FAILOVER_S = 8.0

@@ -2,8 +2,8 @@
 
 from coordinator.store.interface import Row
 from coordinator.store.rows import EVENTS, vm_key
-from lab.verify.simulation.invariants.votes import Violation
 from lab.verify.simulation.store import MemoryStore
+from lab.verify.simulation.violation import Violation
 from protocol.names import VmName
 
 REASONS = ("failed: ", "was not saved")

@@ -13,7 +13,8 @@ from coordinator.requests import Accepted, Request, Response
 from coordinator.store.interface import Row
 from lab.verify.simulation.administrator import node_rows
 from lab.verify.simulation.cluster import SimCluster
-from lab.verify.simulation.invariants.votes import Value, Violation, with_id
+from lab.verify.simulation.invariants.votes import Value
+from lab.verify.simulation.violation import Violation, with_id
 from lab.verify.simulation.witness import witness_path
 from protocol.names import NodeName, QuorumMode
 from protocol.windows.personalities import Feature

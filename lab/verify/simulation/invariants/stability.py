@@ -2,7 +2,7 @@
 
 from lab.verify.simulation.cluster import SimCluster
 from lab.verify.simulation.invariants.status import answering_coordinator, status_bound_s
-from lab.verify.simulation.invariants.votes import Violation
+from lab.verify.simulation.violation import Violation
 
 SAMPLE_INTERVAL_S = 5.0
 

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from coordinator.status.snapshot import StatusSnapshot
 from lab.verify.simulation.cluster import SimCluster
 from lab.verify.simulation.coordinator import SimCoordinator
-from lab.verify.simulation.invariants.votes import Violation
+from lab.verify.simulation.violation import Violation
 from lab.verify.simulation.witness import witness_path
 from protocol.api.vms import Vm
 from protocol.names import Hold, NodeName, Timing

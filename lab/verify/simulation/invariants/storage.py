@@ -8,11 +8,11 @@ that guests received.
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from lab.verify.simulation.invariants.votes import Violation
 from lab.verify.simulation.storage.ledger import FIRST_BLOCK, HEAD_BLOCK, entry_block, head_entries
 from lab.verify.simulation.storage.san import AcceptedWrite, SimSan
 from lab.verify.simulation.storage.volume_files import FILE_BLOCKS, FIRST_FILE_LBA, VolumeFiles
 from lab.verify.simulation.store import MemoryStore
+from lab.verify.simulation.violation import Violation
 from protocol.disks import DiskId
 from protocol.units import plural
 

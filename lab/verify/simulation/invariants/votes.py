@@ -10,6 +10,7 @@ from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from agent.actions import NodeRecord
+from lab.verify.simulation.violation import Violation
 from protocol.messages import ViewAcked
 from protocol.names import Incarnation, NodeName, ViewNumber
 
@@ -17,22 +18,6 @@ if TYPE_CHECKING:
     from lab.verify.simulation.witness import SimWitness
 
 Value = Mapping[str, Any]
-
-
-def with_id(invariant: str, text: str) -> str:
-    """Append the id that an invariant has in docs/internals/invariants.md to a message."""
-    return f"{text} ({invariant})"
-
-
-class Violation(AssertionError):
-    """An invariant was violated. `invariant` is its id in docs/internals/invariants.md."""
-
-    def __init__(self, invariant: str, text: str) -> None:
-        super().__init__(invariant, text)
-        self.invariant, self.text = invariant, text
-
-    def __str__(self) -> str:
-        return with_id(self.invariant, self.text)
 
 
 class VoteChecker:

@@ -12,8 +12,8 @@ from dataclasses import dataclass
 from lab.verify.checker.finding import NotCheckable
 from lab.verify.checker.record import Access, ReadBack, Record
 from lab.verify.checker.writes import check_writes
-from lab.verify.simulation.invariants.votes import Violation
 from lab.verify.simulation.storage.san import BLOCK_BYTES
+from lab.verify.simulation.violation import Violation
 from lab.verify.simulation.world import World
 from protocol.names import VmName
 

@@ -14,8 +14,8 @@ from coordinator.vms.lifecycle import StartVm, StopVm
 from lab.verify.selftest.seeds.storage_seeds import ledger_vm
 from lab.verify.simulation import saved
 from lab.verify.simulation.cluster import MEMORY_BYTES, SimCluster, SimConfig
-from lab.verify.simulation.invariants.votes import Violation
 from lab.verify.simulation.storage.volume_operators import make_volumes
+from lab.verify.simulation.violation import Violation
 from protocol.names import Verify
 from protocol.windows.personalities import Personality
 from tests import mutants

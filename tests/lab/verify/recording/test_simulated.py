@@ -16,7 +16,7 @@ from lab.verify.recording.simulated import SimRecorder
 from lab.verify.selftest.seeds import migration_seeds, storage_seeds
 from lab.verify.simulation.cluster import SimCluster
 from lab.verify.simulation.invariants.checker import Checker
-from lab.verify.simulation.invariants.votes import Violation
+from lab.verify.simulation.violation import Violation
 from tests import directed_scenarios, mutants, vote_scenarios
 from tests.lab.verify.checker.lines import violations
 from tests.mutants import instead

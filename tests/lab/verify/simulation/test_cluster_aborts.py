@@ -9,8 +9,8 @@ from lab.verify.selftest.seeds.storage_seeds import ledger_vm
 from lab.verify.simulation.cluster import SimCluster, SimConfig
 from lab.verify.simulation.faults.catalog import KillCoordinator
 from lab.verify.simulation.invariants import liveness
-from lab.verify.simulation.invariants.votes import Violation
 from lab.verify.simulation.storage.volume_operators import make_volumes
+from lab.verify.simulation.violation import Violation
 from protocol.names import Outcome, Step, Verify
 from protocol.windows.personalities import Personality
 from tests import mutants

@@ -14,7 +14,7 @@ from coordinator.vms.power import PauseVm, ResumeVm, ShutDownVm
 from coordinator.vms.reconfigure import SetVm
 from coordinator.vms.saving import SaveVm
 from lab.verify.simulation.cluster import SimCluster, SimConfig
-from lab.verify.simulation.invariants.votes import Violation
+from lab.verify.simulation.violation import Violation
 from protocol.names import PAGE_BYTES, Fill, Timing, Verify, VmSpec, Workload
 from protocol.vm_settings.table import StoredSettings
 from tests.mutants import instead

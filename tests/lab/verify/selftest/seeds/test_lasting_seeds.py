@@ -5,8 +5,8 @@ import pytest
 from coordinator.resources.control import FailResource
 from lab.verify.selftest.seeds.lasting_seeds import PROFILE, SETUPS, WATCH_S, random_config
 from lab.verify.simulation.invariants.stability import check_stability
-from lab.verify.simulation.invariants.votes import Violation
 from lab.verify.simulation.seed_pool import has_passed
+from lab.verify.simulation.violation import Violation
 from protocol.names import QuorumMode, WitnessKind
 from protocol.windows.personalities import Personality
 from tests import mutants

@@ -6,7 +6,7 @@ from rich.console import Console
 
 from lab.verify.selftest.seeds.runner import Profile, SeedRun, simulate
 from lab.verify.simulation.cluster import SimConfig
-from lab.verify.simulation.invariants.votes import Violation
+from lab.verify.simulation.violation import Violation
 
 
 class KillRun(SeedRun):

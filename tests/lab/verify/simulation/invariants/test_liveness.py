@@ -16,8 +16,8 @@ from lab.verify.selftest.seeds.probes import PROBES
 from lab.verify.selftest.seeds.storage_seeds import PROFILE
 from lab.verify.simulation.faults.storage import LosePath, PreemptKey
 from lab.verify.simulation.invariants import liveness
-from lab.verify.simulation.invariants.votes import Violation
 from lab.verify.simulation.net import NetworkNoise
+from lab.verify.simulation.violation import Violation
 from protocol.error_codes import ErrorCode
 from tests.mutants import instead
 from tests.support.lab.invariants_liveness import ask, create, with_volume

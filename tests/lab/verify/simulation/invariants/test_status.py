@@ -16,8 +16,8 @@ from lab.verify.recording.simulated import SimRecorder
 from lab.verify.simulation.cluster import DISK_WITNESS, SimCluster, SimConfig
 from lab.verify.simulation.faults.catalog import Cut, cut_from_coordinators, cut_witness
 from lab.verify.simulation.invariants.status import check_status
-from lab.verify.simulation.invariants.votes import Violation
 from lab.verify.simulation.operators import wave_vm
+from lab.verify.simulation.violation import Violation
 from protocol.names import QuorumMode, Timing
 from protocol.windows.personalities import Personality
 from tests.mutants import instead

@@ -5,11 +5,11 @@ from collections.abc import Callable
 import pytest
 
 from lab.verify.simulation.invariants.storage import StorageChecks
-from lab.verify.simulation.invariants.votes import Violation
 from lab.verify.simulation.storage.ledger import FIRST_BLOCK, HEAD_BLOCK, entry_block, head_block
 from lab.verify.simulation.storage.san import AcceptedWrite, SimSan
 from lab.verify.simulation.storage.volume_files import FIRST_FILE_LBA, VolumeFiles
 from lab.verify.simulation.store import MemoryStore
+from lab.verify.simulation.violation import Violation
 from lab.verify.simulation.world import World
 from protocol.disks import DiskId
 from san.nexus import Nexus

@@ -6,8 +6,9 @@ import pytest
 
 from agent.actions import NodeRecord
 from agent.witness.record import WitnessRecord
-from lab.verify.simulation.invariants.votes import Violation, VoteChecker
+from lab.verify.simulation.invariants.votes import VoteChecker
 from lab.verify.simulation.net import Network
+from lab.verify.simulation.violation import Violation
 from lab.verify.simulation.witness import SimWitness
 from lab.verify.simulation.world import World
 from protocol.messages import ViewAcked

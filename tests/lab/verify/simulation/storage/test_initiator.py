@@ -5,7 +5,7 @@ import pytest
 from agent.storage.iscsi.multipath import Paths
 from lab.verify.simulation.faults.storage import LosePath, StallPath
 from lab.verify.simulation.invariants import liveness
-from lab.verify.simulation.invariants.votes import Violation
+from lab.verify.simulation.violation import Violation
 from protocol.disks import VolumeAccess
 from tests.mutants import instead
 from tests.support.lab.invariants_liveness import create, with_volume
