@@ -18,7 +18,7 @@ from hvlab.io.api import Api
 __tracebackhide__ = is_expected
 
 COMPOSE_OWNER = (sys.executable, "-m", "lab.commands.compose_lab")
-SITE_COMMANDS = ("fault", "power", "client")
+SITE_COMMANDS = (("fault",), ("power",), ("client",), ("network", "probe"))
 """The commands that need more of a lab than its API."""
 
 LOOKUP_TIMEOUT_S = 2.0
@@ -122,7 +122,7 @@ class Connection:
     async def run(self, *words: Argument, **options: Option) -> Any:
         """See `Lab.run`."""
         arguments = [as_word(word) for word in words]
-        if words and words[0] in SITE_COMMANDS:
+        if any(words[: len(command)] == command for command in SITE_COMMANDS):
             site = await in_thread(self.find_site)
             return await self._site_pool.ask(*arguments, *site.selector, *as_flags(options))
         command = [*arguments, *self.selector, *as_flags(options)]

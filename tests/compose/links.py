@@ -73,6 +73,12 @@ def test_links_have_the_delay_and_loss_of_the_topology(lab: Lab) -> None:
     assert probed_delays_s() == [0.025, 0.025]
 
 
+async def test_probe_runs_from_a_test(lab: Lab) -> None:
+    probe = await lab.run("network", "probe")
+
+    assert len(probe["ways"]) == 2
+
+
 async def test_delay_fault_outlasts_the_relay(lab: Lab) -> None:
     async with await lab.fault("delay", "node1", network="wan", delay="30ms"):
         in_container("lab_folder", "python", "-c", KILL_RELAY)

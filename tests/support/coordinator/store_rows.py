@@ -51,6 +51,7 @@ ATTEMPT = AttemptRow(
     refusal="node-busy",
     cause="no-migration-network",
     memory_lost="lost",
+    stopped_at_limit=True,
     fallback="post-copy-unavailable",
     preferred_network=NetworkName("migration"),
     unreached_bytes_per_s=1.2e9,
