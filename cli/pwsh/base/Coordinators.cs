@@ -46,16 +46,15 @@ static class Coordinators
     }
 
     /// <summary>A coordinator's status, or null if it does not answer.</summary>
-    public static JsonNode? Probe(string server, string path = "/api/v1/status/summary")
+    public static JsonNode? Probe(string server)
     {
         try
         {
-            return Http.Send(server, "GET", path, null, "", ProbeTimeoutMs);
+            return Http.Send(server, "GET", "/api/v1/status/summary", null, "", ProbeTimeoutMs);
         }
-        catch (HvlabException error)
+        catch (HvlabException)
         {
-            var lacksSummary = error.Status == 404 && path != "/api/v1/status";
-            return lacksSummary ? Probe(server, "/api/v1/status") : null;
+            return null;
         }
     }
 

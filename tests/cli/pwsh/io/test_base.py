@@ -93,9 +93,9 @@ def test_write_is_retried_only_if_it_definitely_had_no_effect(
 
 def test_client_finds_the_leader_and_sends_the_token(ps, server):
     with serving(FakeApi()) as follower:
-        follower.respond("GET /status", (200, {"leader": "a", "leader_api": server.url}))
+        follower.respond("GET /status/summary", (200, {"leader": "a", "leader_api": server.url}))
         follower.respond("POST /vms/a/make-ha", (421, error("not-leader", "No.")))
-        server.respond("GET /status", (200, {"leader": "a"}))
+        server.respond("GET /status/summary", (200, {"leader": "a"}))
         server.respond("POST /vms/a/make-ha", (200, {}))
         for urls in (follower.url, f"http://127.0.0.1:1, {follower.url},{server.url}/api/v1/"):
             ps(f"$env:HVLAB_API = '{urls}'; $env:HVLAB_TOKEN = ' secret '")
