@@ -37,7 +37,7 @@ FROM dependencies AS powershell
 ARG POWERSHELL=yes
 ARG HVLAB_CONDA_MIRROR
 WORKDIR /source
-COPY protocol/client/errors.py hvlab/
+COPY protocol/client/errors.py protocol/client/
 COPY protocol/errors.py protocol/
 COPY protocol/io/user_cache.py protocol/io/
 COPY cli/pwsh/io/cache.py cli/pwsh/io/download.py cli/pwsh/io/install.py cli/pwsh/io/
