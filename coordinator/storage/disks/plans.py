@@ -252,4 +252,5 @@ def disk_busy(row: DiskRow) -> Declined:
         f"{row.name} is {row.state.value}: wait until it is Online"
         f"{f' ({row.reason})' if row.reason else ''}."
     )
-    return Declined(ErrorCode.DISK_BUSY, message, waits_for=waits.handover_of(row))
+    waits_for = waits.handover_of(row) or waits.owner_for(row)
+    return Declined(ErrorCode.DISK_BUSY, message, waits_for=waits_for)

@@ -19,3 +19,9 @@ def handover_of(row: DiskRow) -> str:
     """Name the disk's handover to a new owner, if one is under way."""
     is_under_way = bool(row.move_to) or row.state in (DiskState.PENDING, DiskState.RELEASING)
     return f"the handover of {row.name}" if is_under_way else ""
+
+
+def owner_for(row: DiskRow) -> str:
+    """Name the choice of an owner for a disk that should be online, such as one just added."""
+    is_due = row.state is DiskState.OFFLINE and not (row.offline or row.maintenance or row.reason)
+    return f"the choice of an owner for {row.name}" if is_due else ""

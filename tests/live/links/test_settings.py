@@ -44,6 +44,8 @@ def mtu_of(wire, node):
 
 
 def lost_fraction(wire):
+    """ARP is lost too, and is repeated only after a second. Until then no heartbeat arrives."""
+    assert any(beats(wire).beat_delays_s for _ in range(20))
     sent = lost = 0
     while sent < 80:
         traffic = beats(wire)
