@@ -18,10 +18,11 @@ import uvloop
 from cli.docker_commands import FOLDER_VARIABLE as LAB_FOLDER_VARIABLE
 from lab.common.errors import LabError
 from lab.net.fabric.switch_config import GuestNetwork, control_path, read_networks, socket_path
+from lab.net.vmswitch.io.adapter import AdapterPort
 from lab.net.vmswitch.io.consoles import ConsolePort
 from lab.net.vmswitch.io.faults import FaultDriver
 from lab.net.vmswitch.io.links import read_messages, serve_worker
-from lab.net.vmswitch.io.network import AdapterPort, Segment
+from lab.net.vmswitch.io.network import Segment
 from lab.net.vmswitch.ssh_key import ensure_key, public_path
 from lab.process.home import find_record
 from lab.process.namespaces import run_in_namespace
