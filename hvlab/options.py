@@ -52,6 +52,7 @@ class VmOptions(TypedDict, total=False):
     container_image: str | os.PathLike[str] | None
     env: Mapping[str, str] | Sequence[str] | None
     command: str | Sequence[str] | None
+    cap_add: str | Sequence[str] | None
     ports: Sequence[int | str] | None
     files: Mapping[str, str | os.PathLike[str] | bytes] | None
     memory_in_use: str | int | None

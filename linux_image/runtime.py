@@ -6,6 +6,7 @@ import json
 import re
 from collections.abc import Sequence
 
+from protocol.capabilities import capabilities_with
 from protocol.container_image import Program
 from protocol.program_files import ProgramFile
 
@@ -16,12 +17,6 @@ Linux does not use the first page. Unlike the console's output, the record migra
 """
 
 _EXIT = re.compile(rb"hvlab-exit (\d+)\n([^\0]*)")
-_CAPABILITIES = (
-    *("AUDIT_WRITE", "CHOWN", "DAC_OVERRIDE", "FOWNER", "FSETID", "KILL", "MKNOD"),
-    *("NET_BIND_SERVICE", "NET_RAW", "SETFCAP", "SETGID", "SETPCAP", "SETUID", "SYS_CHROOT"),
-)
-"""Docker's default set. Entry points need some of them to change owners and to drop privileges."""
-
 _FILE_SYSTEMS: tuple[tuple[str, str, list[str]], ...] = (
     ("/proc", "proc", []),
     ("/dev", "tmpfs", ["nosuid", "mode=755"]),
@@ -62,7 +57,7 @@ def files_archive(program: Program, files: Sequence[ProgramFile]) -> bytes:
 
 def runtime_config(program: Program, host_name: str, files: Sequence[ProgramFile] = ()) -> bytes:
     """Return the config.json of the OCI runtime specification. No shell reads any of its text."""
-    capabilities = [f"CAP_{name}" for name in _CAPABILITIES]
+    capabilities = capabilities_with(program.cap_add)
     held = capabilities if program.uid == 0 else []
     environment = list(program.environment)
     if not any(entry.startswith("HOSTNAME=") for entry in environment):

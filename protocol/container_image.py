@@ -3,7 +3,7 @@
 import json
 import shlex
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
 from protocol.errors import Refused
 from protocol.schema import STRING_CHARS_MAX
@@ -21,6 +21,8 @@ class Program:
     """What a Linux guest starts at each boot, with its first disk as the root file system.
 
     `image` names the container image for people. `environment` has NAME=VALUE entries.
+    `cap_add` has the capabilities that it gets beside the default ones. It is left out of the
+    `repr`, of which the nodes store a digest with the ports that have listened.
     """
 
     image: str
@@ -31,6 +33,7 @@ class Program:
     gid: int
     groups: tuple[int, ...]
     stop_signal: int
+    cap_add: tuple[str, ...] = field(default=(), repr=False, metadata={"optional": True})
 
 
 @dataclass(frozen=True, slots=True)

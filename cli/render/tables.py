@@ -311,6 +311,7 @@ def _boot(row: "Vm") -> list[list[str]]:
         "disk image": row.get("disk_image"),
         "container image": row.get("container_image"),
         "files put in": ", ".join(row.get("files", ())) or None,
+        "added capabilities": ", ".join(row.get("cap_add", ())),
         "command": shlex.join(row.get("command") or ()),
     }
     return [[label, escape_controls(value)] for label, value in fields.items() if value]

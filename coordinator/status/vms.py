@@ -135,6 +135,7 @@ def stored_fields(state: CoreState, row: VmRow) -> StoredVm:
         "disk_image": None if guest is None else guest.disk_image or None,
         "container_image": None if program is None else program.image,
         "command": None if program is None else list(program.arguments),
+        "cap_add": [] if program is None else list(program.cap_add),
         "files": {file.path: file.digest() for file in row.spec.program_files},
         "boot": None if guest is None else guest.boot or None,
         "accelerator": row.spec.accelerator if guest and has_memory else None,

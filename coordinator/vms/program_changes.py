@@ -1,4 +1,4 @@
-"""Changes the environment, the command and the files of a VM's program."""
+"""Changes the environment, the command, the files and the capabilities of a VM's program."""
 
 import json
 from dataclasses import dataclass, replace
@@ -26,6 +26,8 @@ class ProgramChange:
     command: tuple[str, ...] | None = None
     files: tuple[ProgramFile, ...] = ()
     removed_files: tuple[str, ...] = ()
+    capabilities: tuple[str, ...] = ()
+    removed_capabilities: tuple[str, ...] = ()
     defaults: ContainerImage | None = None
     """The converted image's, for a VM of 0.7.0, which has not stored them."""
 
@@ -35,20 +37,24 @@ class ProgramChange:
             "env": bool(self.environment or self.removed_variables),
             "command": self.command is not None,
             "files": bool(self.files or self.removed_files),
+            "cap_add": bool(self.capabilities or self.removed_capabilities),
         }
         return [name for name, is_changed in parts.items() if is_changed]
 
 
 def with_program_change(state: CoreState, vm: VmRow, change: ProgramChange) -> VmRow | Declined:
     """Return the changed VM. A change without effect is accepted in any state."""
+    settings = " and ".join(change.describe())
     if vm.spec.program is None:
-        message = f"VM {vm.name} runs no container image: leave out env, command and files."
+        message = f"VM {vm.name} runs no container image: leave out {settings}."
         return Declined(ErrorCode.BAD_GUEST, message)
     defaults = vm.spec.image_defaults or change.defaults
     try:
         program = _changed_program(vm.spec.program, change, defaults)
     except Refused as refused:
         return Declined(ErrorCode.BAD_GUEST, refused.message)
+    kept = set(vm.spec.program.cap_add) - set(change.removed_capabilities)
+    program = replace(program, cap_add=tuple(sorted({*kept, *change.capabilities})))
     files = {file.path: file for file in vm.spec.program_files}
     for path in change.removed_files:
         files.pop(path, None)
@@ -56,7 +62,7 @@ def with_program_change(state: CoreState, vm: VmRow, change: ProgramChange) -> V
     spec = replace(vm.spec, program=program, program_files=tuple(files.values()))
     if spec == vm.spec:
         return vm
-    changeable = preconditions.vm_to_change(state, vm.name, "its environment, command or files")
+    changeable = preconditions.vm_to_change(state, vm.name, f"its {settings}")
     if isinstance(changeable, Declined):
         return changeable
     changed = replace(vm, spec=spec)

@@ -38,6 +38,7 @@ from lab.deploy.vm_remedies import (
     while_off,
 )
 from lab.topology.changes import Change, Kind, Settings, compare, settings_of, with_change
+from lab.topology.checks import VM_PROGRAM_KEYS
 from lab.topology.roles import ROLE_KEYS
 from lab.topology.rules import rule_requests, sites_of
 from lab.topology.san import volume_names
@@ -380,10 +381,12 @@ class Applier:
 
     async def _set_program(self, change: Change) -> None:
         name, key = change.path[1:3]
-        await self._require_vm(name)
+        row = await self._require_vm(name)
         entry = change.path[-1]
         if key == "command":
             await self._patch_vm(change, {key: change.now or []})
+        elif key == "cap_add":
+            await self._patch_vm(change, {"remove_cap_add": row["cap_add"], key: change.now or []})
         elif change.now is None:
             await self._patch_vm(change, {f"remove_{key}": [entry]})
         elif key == "files":
@@ -527,7 +530,7 @@ _STEPS: Mapping[str, Callable[[Applier, Change], Awaitable[None]]] = {
     "vhds": Applier._compare_vhd,
     **{f"vms.*.{key}": Applier._set_vm for key in SETTINGS},
     **{f"vms.*.{key}": Applier._set_role for key in ROLE_KEYS},
-    **{f"vms.*.{key}": Applier._set_program for key in ("env", "command", "files")},
+    **{f"vms.*.{key}": Applier._set_program for key in VM_PROGRAM_KEYS},
     "vms.*.container_image": Applier._compare_image,
     # The advice is followed in this order too: a later command changes what earlier ones rely on.
     **{

@@ -10,6 +10,7 @@ from typing import Any
 from lab.deploy.disk_remedies import DISK_KEYS, disk_commands
 from lab.deploy.remedy import Command, Remedy, by_commands, hvlab
 from lab.topology.changes import Settings
+from lab.topology.checks import VM_PROGRAM_KEYS
 from lab.topology.roles import ROLE_KEYS
 from lab.topology.topology import Adapter, Vm
 from protocol.api.vms import Vm as VmData
@@ -18,7 +19,7 @@ from protocol.vm_settings.adapter_list import ADAPTER_SETTINGS
 from protocol.vm_settings.table import SETTINGS
 
 ONLY_NEW_VM = Remedy("only a new VM takes this from the file")
-_ADJUSTABLE_KEYS = {"node", "start", "env", "command", "files", *ROLE_KEYS, *SETTINGS}
+_ADJUSTABLE_KEYS = {"node", "start", *VM_PROGRAM_KEYS, *ROLE_KEYS, *SETTINGS}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

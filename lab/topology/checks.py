@@ -37,6 +37,7 @@ if TYPE_CHECKING:
 
 NODES_MAX = 64
 NETWORKS_MAX = 16
+VM_PROGRAM_KEYS = ("env", "command", "files", "cap_add")
 RESERVED = ("coordinator", "san", "relay", "witness", "all")
 """Names that have a special meaning in commands, so no node or network may use them."""
 
@@ -314,7 +315,7 @@ def _check_guest(topology: "Topology", name: str) -> Iterator[Problem]:
         check_image_paths(vm.files or ())
     except ValueError as error:
         yield (*place, "files"), f"files of VM {name!r}: {error}"
-    for key in ("env", "command", "files"):
+    for key in VM_PROGRAM_KEYS:
         if key in given and not vm.container_image:
             yield (*place, key), f"{key} of VM {name!r} is for an image: add container_image"
     if given.get("generation") == 2 and not topology.supports(Feature.GENERATION_2):

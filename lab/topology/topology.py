@@ -15,7 +15,7 @@ from pydantic import BeforeValidator, Field, WithJsonSchema, model_validator
 
 from coordinator.io.api.setting_fields import topology_field, with_settings
 from coordinator.vms.checkpoints.io.schemas import CheckpointName
-from coordinator.vms.io.creation_schemas import CommandLine, Environment, Ports
+from coordinator.vms.io.creation_schemas import Capabilities, CommandLine, Environment, Ports
 from lab.common.errors import TopologyError
 from lab.topology.checks import check
 from lab.topology.condition import Condition, Difference
@@ -225,6 +225,11 @@ class Vm(Clustered):
     files: dict[str, str] | None = Field(
         default=None,
         description="Files to put into the image: each path there, with a file of this machine.",
+        exclude_if=_is_none,
+    )
+    cap_add: Capabilities | None = Field(
+        default=None,
+        description="Further capabilities for the image's program, such as NET_ADMIN.",
         exclude_if=_is_none,
     )
     ports: Ports | None = Field(

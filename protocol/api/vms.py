@@ -113,6 +113,7 @@ class StoredVm(VmSettings):
     disk_image: Annotated[str | None, "the file from which its first disk was made"]
     container_image: Annotated[str | None, "the name of the container image that it runs"]
     command: Annotated[list[str] | None, "that image's entry point, with its arguments"]
+    cap_add: Annotated[list[str], "the capabilities that its program has beside the default ones"]
     files: Annotated[dict[str, str], "the paths of the files that were put in, each with a digest"]
     boot: Annotated[str | None, "kernel or disk; null for a synthetic guest"]
     accelerator: Annotated[str | None, "tcg or kvm; null unless a Linux guest runs or is saved"]

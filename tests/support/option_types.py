@@ -26,6 +26,7 @@ WITH_UNITS = ("delta", "rate", "downtime")
 FILES = ("kernel", "initrd", "disk_image", "container_image")
 PROGRAM_TYPES = {
     "env": "Mapping[str, str] | Sequence[str] | None",
+    "cap_add": "str | Sequence[str] | None",
     "command": "str | Sequence[str] | None",
     "ports": "Sequence[int | str] | None",
     "files": "Mapping[str, str | os.PathLike[str] | bytes] | None",

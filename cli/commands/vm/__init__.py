@@ -13,7 +13,7 @@ import typer
 from cli.command import api_command
 from cli.commands.vm import adapters, drives, power, roles, save, settings, storage, transfer
 from cli.commands.vm import disks as disk_commands
-from cli.commands.vm.program_options import CommandLine, Env, Files, program_fields
+from cli.commands.vm.program_options import CapAdd, CommandLine, Env, Files, program_fields
 from cli.commands.vm.setting_options import Given, parse_settings, setting_options
 from cli.errors import EXIT_OK, RequestRefused, UsageError
 from cli.listing import After, InState, Limit, Listing, OnNode, Pattern
@@ -231,6 +231,7 @@ def create(
     env: Env = None,
     command_line: CommandLine = None,
     files: Files = None,
+    cap_add: CapAdd = None,
     port: Annotated[
         list[str] | None,
         typer.Option(
@@ -336,7 +337,7 @@ def create(
     body |= parse_settings(stored_settings)
     body |= {"disk_kind": "dynamic"} if dynamic_disks else {}
     body |= {"parents": parent} if parent else {}
-    body |= program_fields(env, command_line or None, files)
+    body |= program_fields(env, command_line or None, files, cap_add)
     try:
         body |= {"ports": parse_ports(port)} if port else {}
     except ValueError as error:

@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from cli.command import api_command
-from cli.commands.vm.program_options import CommandLine, Env, Files, program_fields
+from cli.commands.vm.program_options import CapAdd, CommandLine, Env, Files, program_fields
 from cli.commands.vm.setting_options import Given, parse_settings, setting_options
 from cli.errors import EXIT_OK, UsageError
 from cli.paths import path
@@ -38,6 +38,11 @@ def change(
         list[str] | None,
         typer.Option(metavar="PATH", help="Undo --files for this path. Can be repeated."),
     ] = None,
+    cap_add: CapAdd = None,
+    remove_cap_add: Annotated[
+        list[str] | None,
+        typer.Option(metavar="NAME", help="Undo --cap-add for this capability. Can be repeated."),
+    ] = None,
     **settings: Given,
 ) -> Command:
     """Change the settings of a VM.
@@ -48,9 +53,10 @@ def change(
     if no_switch and settings["switch"] is not None:
         raise UsageError("--switch cannot be combined with --no-switch")
     body: Data = parse_settings(settings | {"switch": ""} if no_switch else settings)
-    body |= program_fields(env, command_line, files)
+    body |= program_fields(env, command_line, files, cap_add)
     body |= {"remove_env": remove_env} if remove_env else {}
     body |= {"remove_files": remove_files} if remove_files else {}
+    body |= {"remove_cap_add": remove_cap_add} if remove_cap_add else {}
     if not body:
         raise UsageError("nothing to change: pass an option such as --memory or --switch")
 

@@ -250,8 +250,8 @@ def check_guest(body: CreateBody) -> Reply | None:
     if body.guest != "linux" and (body.container_image or body.ports):
         message = "A container image and ports are for Linux guests: set guest to linux."
         return error(ErrorCode.BAD_GUEST, message)
-    if (body.env or body.command or body.files) and not body.container_image:
-        message = "An environment, a command and files are for a container image: name one."
+    if (body.env or body.command or body.files or body.cap_add) and not body.container_image:
+        message = "The fields env, command, files and cap_add are for a container image: name one."
         return error(ErrorCode.BAD_GUEST, message)
     other_sources = (body.kernel, body.initrd, body.disk_image, body.attach, body.parents)
     if body.container_image and (any(other_sources) or body.boot == "disk"):

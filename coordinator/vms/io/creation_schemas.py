@@ -19,6 +19,7 @@ from coordinator.io.api.models import (
 from coordinator.io.api.setting_fields import request_field, with_settings
 from coordinator.networks.io.adapter_schemas import AdapterBody
 from coordinator.vms.io.drive_schemas import ISO_DESCRIPTION, IsoPath
+from protocol.capabilities import parse_capabilities
 from protocol.container_image import parse_command, parse_environment
 from protocol.guest_ports import parse_ports
 from protocol.names import Fill, Workload
@@ -45,6 +46,11 @@ WorkloadText = Annotated[
 BootText = Annotated[str, Field(max_length=PATH_CHARS_MAX)]
 _TEXTS: dict[str, Any] = {"type": "array", "items": {"type": "string"}}
 _TEXTS_BY_NAME: dict[str, Any] = {"type": "object", "additionalProperties": {"type": "string"}}
+Capabilities = Annotated[
+    tuple[str, ...],
+    BeforeValidator(parse_capabilities),
+    WithJsonSchema({"anyOf": [{"type": "string"}, _TEXTS]}),
+]
 CommandLine = Annotated[
     tuple[str, ...],
     BeforeValidator(parse_command),
@@ -156,6 +162,9 @@ class CreateBody(Body):
     )
     command: CommandLine | None = Field(
         None, description="a list of arguments, in place of the image's command"
+    )
+    cap_add: Capabilities | None = Field(
+        None, description="a list of further capabilities for the program, such as NET_ADMIN"
     )
     ports: Ports | None = Field(
         None, description="a list of a Linux guest's TCP ports (default: those of its image)"

@@ -45,6 +45,7 @@ def apply_container_image(body: CreateBody, folder: str) -> tuple[CreateBody, Co
 def with_program(spec: VmSpec, body: CreateBody, image: ContainerImage) -> VmSpec:
     """Raises `Refused`."""
     program = image.program_with(body.env or {}, body.command or ())
+    program = replace(program, cap_add=body.cap_add or ())
     # Defaults that the VM replaces may be too long for a message.
     texts = (*image.command, *image.program.environment)
     fits = all(len(text) <= STRING_CHARS_MAX for text in texts)
@@ -59,6 +60,8 @@ def read_program_change(body: VmSettingsBody) -> ProgramChange | None:
         command=body.command,
         files=_files(body.files),
         removed_files=tuple(body.remove_files or ()),
+        capabilities=body.cap_add or (),
+        removed_capabilities=body.remove_cap_add or (),
     )
     return change if change.describe() else None
 

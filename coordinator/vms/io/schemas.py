@@ -15,7 +15,7 @@ from coordinator.io.api.models import (
 )
 from coordinator.io.api.setting_fields import with_settings
 from coordinator.storage.vm.memory import SHUTDOWN_TIMEOUT_S
-from coordinator.vms.io.creation_schemas import CommandLine, Environment, FileBody
+from coordinator.vms.io.creation_schemas import Capabilities, CommandLine, Environment, FileBody
 from protocol.vm_settings.table import SETTINGS
 
 
@@ -86,6 +86,12 @@ class VmSettingsBody(Body):
         None, description="an object with the files to add or replace, by their paths in the image"
     )
     remove_files: list[str] | None = Field(None, description="a list of such paths")
+    cap_add: Capabilities | None = Field(
+        None, description="a list of further capabilities for the program, such as NET_ADMIN"
+    )
+    remove_cap_add: Capabilities | None = Field(
+        None, description="a list of capabilities that were added"
+    )
 
 
 class TransferAsked(Answered):

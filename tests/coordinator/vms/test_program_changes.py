@@ -78,6 +78,16 @@ def test_what_is_removed_returns_to_the_image():
     assert not stored(world).program_files
 
 
+def test_capabilities_stay_until_they_are_removed():
+    world = with_vm()
+
+    accepted(world, change(capabilities=("NET_ADMIN", "SYS_TIME")), 1)
+    accepted(world, change(command=("new",), capabilities=("IPC_LOCK",)), 1)
+    accepted(world, change(removed_capabilities=("SYS_TIME",)), 1)
+
+    assert world.vm("app")["cap_add"] == ["IPC_LOCK", "NET_ADMIN"]
+
+
 def test_running_vm_is_refused():
     assert refusal(with_vm(start=True), change(command=("new",))).code == "vm-on"
 

@@ -38,6 +38,8 @@ def test_paths_are_relative_to_the_file_and_survive_a_dump(tmp_path):
         ("container_image: a.tar, kernel: /k", "kernel does not apply"),
         ("container_image: a.tar, env: {FSYNC: false}", "in quotes"),
         ("guest: linux, command: ls", "add container_image"),
+        ("guest: linux, cap_add: [NET_ADMIN]", "add container_image"),
+        ("container_image: a.tar, cap_add: [NET_ADMN]", "NET_ADMN"),
         ("guest: linux, files: {/a: a}", "add container_image"),
         ("container_image: a.tar, files: {/../a: a}", "inside the image"),
         ("ports: [80]", "add guest: linux"),

@@ -127,18 +127,21 @@ async def check_commands_and_files(lab, port):
 
 async def test_up_follows_edits_and_a_wait_ends_with_the_boot(image, tmp_path):
     script = tmp_path / "server.sh"
-    script.write_text("echo first $TEXT")
-    vm = "{memory: 128MiB, container_image: app.tar, env: [TEXT=one], files: {/server: server.sh}}"
+    script.write_text("grep CapBnd /proc/self/status; echo first $TEXT")
+    program = "env: [TEXT=one], cap_add: [NET_ADMIN], files: {/server: server.sh}"
+    vm = f"{{memory: 128MiB, container_image: app.tar, {program}}}"
     topology = tmp_path / "lab.yaml"
     topology.write_text(f"{TOPOLOGY}vms: {{app: {vm}}}")
     async with Lab(topology=topology) as lab:
-        with pytest.raises(Failed, match=r"first one\n.*status 0"):
+        with pytest.raises(Failed, match=r"a80435fb\n.*first one\n.*status 0"):
             await lab.wait_for_port("app", 81)
 
         script.write_text("echo second $TEXT $1; sh -c 'kill -ILL $$'; exit $?")
         await lab.run("up", topology)
         topology.write_text(topology.read_text().replace("[TEXT=one]", "[TEXT=two], command: word"))
+        topology.write_text(topology.read_text().replace("NET_ADMIN", "SYS_TIME"))
         await lab.run("up", topology)
+        assert (await lab.run("vm", "show", "app"))["cap_add"] == ["SYS_TIME"]
         await lab.run("vm", "start", "app")
         with pytest.raises(Failed, match=r"SIGILL.*processor: Xeon E5-2600 v3.*second two word"):
             await lab.wait_for_port("app", 81)

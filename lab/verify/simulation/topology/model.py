@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
+from lab.topology.checks import VM_PROGRAM_KEYS
 from lab.topology.effects import unused_keys
 from lab.topology.networks import Nic, Wire, nic_overrides
 from lab.topology.roles import ROLE_KEYS
@@ -23,9 +24,7 @@ LINUX_KEYS = (
     "disk_image",
     "boot",
     "container_image",
-    "env",
-    "command",
-    "files",
+    *VM_PROGRAM_KEYS,
     "ports",
 )
 NOT_LOCAL: dict[str, object] = {
