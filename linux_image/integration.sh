@@ -53,7 +53,8 @@ find_listeners() {
     while read -r _ address _ state _; do
         case $state in st) continue ;; 0A) ;; *) break ;; esac
         # A server that listens only on loopback, as many do while they initialise, does not count.
-        case $address in *7F:* | 00000000000000000000000001000000:*) continue ;; esac
+        # That is 127.0.x.x, since the guest's own address may be in 127/8 too.
+        case $address in *007F:* | 00000000000000000000000001000000:*) continue ;; esac
         port=$((0x${address#*:}))
         case $closed in *,$port,*)
             closed=${closed%%,"$port",*},${closed#*,"$port",}

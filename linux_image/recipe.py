@@ -107,23 +107,27 @@ done
 [ -e /run/status ] || crun kill program 9
 """,
     # The lab's DHCP server sends the VM's name, and in option 224 the lab's ssh key. Option 225 has
-    # the address in 127/8 at which clients reach the VM. The guests then use those addresses too.
+    # the address in 127/8 at which clients reach the VM. The guest announces that one, so that a
+    # client which follows it stays on the machine. The route to 127.A.B.0 tells the VM switch so:
+    # see lab/net/vmswitch/guest_addresses.py.
     "etc/dhcp-event": """#!/bin/sh
 [ "$1" = bound ] || exit 0
 [ -z "$opt224" ] || echo "$opt224" | xxd -r -p >/root/.ssh/authorized_keys
 echo "${hostname:-linux}" >/proc/sys/kernel/hostname
 echo "${hostname:-linux}" >/www/index.html
 echo "${hostname:-linux}" >/etc/hostname
-echo "$ip ${hostname:-linux}" >>/etc/hosts
 [ -z "$dns" ] || echo "nameserver ${dns%% *}" >/etc/resolv.conf
-ip address add "$ip/${mask:-24}" dev "$interface"
-[ -z "$router" ] || ip route add default via "${router%% *}"
+announced=$ip
 if [ -n "$opt225" ]; then
-    outer=$(echo "$opt225" | xxd -r -p)
+    announced=$(echo "$opt225" | xxd -r -p)
     echo 1 >"/proc/sys/net/ipv4/conf/$interface/route_localnet"
-    ip route add local "$outer" dev lo table local
-    ip route add "${outer%.*}.0/24" dev "$interface" src "$outer" table local
+    ip address add "$announced/24" dev "$interface" scope global
+    ip route add "${announced%.*}.0/24" dev "$interface" src "$announced" table local
+    ip route add local "${announced%.*}.0" dev lo table local
 fi
+echo "$announced ${hostname:-linux}" >>/etc/hosts
+ip address add "$ip/${mask:-24}" dev "$interface"
+[ -z "$router" ] || ip route add default via "${router%% *}" src "$announced"
 : >/run/bound
 [ ! -p /run/integration ] || echo 1<>/run/integration
 """,

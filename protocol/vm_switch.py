@@ -147,9 +147,10 @@ def _decode(kind: type[SwitchMessage], body: bytes) -> SwitchMessage:
 
 
 def guest_address(address: str) -> IPv4Address:
-    """Return the address that the guest of the VM at `address` has on its own adapter.
+    """Return the address that DHCP leases to the guest of the VM at `address`.
 
-    A guest cannot use an address in 127/8, so on the loopback fabric 127.A.B.C is 10.127.B.C.
+    Not every guest can use an address in 127/8, so on the loopback fabric 127.A.B.C is 10.127.B.C.
+    The built-in image has both.
     """
     outer = IPv4Address(address)
     return IPv4Address(bytes((10, 127)) + outer.packed[2:]) if outer.is_loopback else outer

@@ -15,12 +15,12 @@ from protocol.vm_switch import host_label
 SERVER_PORT, CLIENT_PORT = 67, 68
 DISCOVER, OFFER, REQUEST, ACK, NAK = 1, 2, 3, 5, 6
 NETMASK, HOST_NAME, REQUESTED_ADDRESS, LEASE_TIME, MESSAGE_TYPE, SERVER_ID = 1, 12, 50, 51, 53, 54
-NAME_SERVER = 6
+ROUTER, NAME_SERVER, PARAMETER_LIST = 3, 6, 55
 AUTHORIZED_KEY = 224
 """The first site-specific option: a line for the guest's authorized_keys."""
 
 OUTER_ADDRESS = 225
-"""As text, the address in 127/8 at which clients reach the guest, if it is not its own."""
+"""As text, the address in 127/8 at which clients reach the guest. Only on the loopback fabric."""
 
 _PAD, _END = 0, 255
 _BOOTP = struct.Struct(">BBBx4sxxH4s4s8x16s192x4s")
@@ -46,6 +46,12 @@ def is_request(frame: bytes) -> bool:
     return is_to_port(frame, SERVER_PORT)
 
 
+def wants_outer_address(frame: bytes) -> bool:
+    """Return whether a DHCP request asks for `OUTER_ADDRESS`, as the built-in image does."""
+    asked = parse_options(frame[PAYLOAD_AT + _BOOTP.size :])
+    return OUTER_ADDRESS in asked.get(PARAMETER_LIST, b"")
+
+
 def reply_to(frame: bytes, settings: GuestSettings) -> bytes | None:
     """Return the frame that answers a DHCP request, or None if it needs no answer."""
     if len(frame) < PAYLOAD_AT + _BOOTP.size:
@@ -65,6 +71,7 @@ def reply_to(frame: bytes, settings: GuestSettings) -> bytes | None:
         options |= {
             LEASE_TIME: b"\xff" * 4,  # infinite
             NETMASK: settings.interface.netmask.packed,
+            ROUTER: settings.server.packed,  # the switch answers for it: see `unreachable_reply`
             NAME_SERVER: settings.server.packed,
             HOST_NAME: host_label(settings.host_name).encode(),
             AUTHORIZED_KEY: settings.authorized_key.encode(),

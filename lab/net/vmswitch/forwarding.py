@@ -8,10 +8,17 @@ IPV4, ARP = b"\x08\x00", b"\x08\x06"
 BROADCAST = b"\xff" * 6
 ETHERNET_BYTES = 14
 _IP_DESTINATION = struct.Struct(">30xI")
-_TCP, SYN, _RST_ACK = 6, 0x02, 0x14
+_TCP, SYN, RST, _RST_ACK = 6, 0x02, 0x04, 0x14
+_ICMP = 1
+_NETWORK_UNREACHABLE = b"\3\0"
+_QUOTED_BYTES = 68
+"""An ICMP error quotes at least the longest IP header and 8 more bytes."""
+
 _UDP = 17
 _FRAGMENT_OFFSET_MASK = 0x1FFF
-_IP_TARGET = slice(30, 34)
+IP_SOURCE = slice(26, 30)
+IP_TARGET = slice(30, 34)
+_IP_CHECKSUM_AT = 24
 _ARP_TARGET = slice(38, 42)
 _IP_HEADER, _TCP_HEADER = struct.Struct(">BxH4xBBH8s"), struct.Struct(">HHIIBB2xH2x")
 
@@ -23,10 +30,15 @@ def is_group(mac: bytes) -> bool:
 
 def is_syn(frame: bytes) -> bool:
     """Return whether `frame` is a TCP segment with the SYN flag."""
+    return bool((tcp_flags(frame) or 0) & SYN)
+
+
+def tcp_flags(frame: bytes) -> int | None:
+    """Return the flags of a TCP segment, or None for any other frame."""
     if len(frame) < _IP_DESTINATION.size or frame[12:14] != IPV4 or frame[23] != _TCP:
-        return False
+        return None
     flags_at = _tcp_offset(frame) + 13
-    return len(frame) > flags_at and bool(frame[flags_at] & SYN)
+    return frame[flags_at] if len(frame) > flags_at else None
 
 
 def _tcp_offset(frame: bytes) -> int:
@@ -50,7 +62,7 @@ def transport_ports(frame: bytes) -> tuple[int, ...]:
 
 def target_of(frame: bytes) -> IPv4Address | None:
     """Return the destination of an IPv4 packet, or the address that an ARP packet is meant for."""
-    place = {IPV4: _IP_TARGET, ARP: _ARP_TARGET}.get(frame[12:14])
+    place = {IPV4: IP_TARGET, ARP: _ARP_TARGET}.get(frame[12:14])
     return IPv4Address(frame[place]) if place and len(frame) >= place.stop else None
 
 
@@ -90,6 +102,30 @@ def tcp_frame(
     )
 
 
+def with_address(segment: bytes, place: slice, address: bytes) -> bytes:
+    """Return a TCP segment with another `IP_SOURCE` or `IP_TARGET`, and its checksums adjusted."""
+    changed = bytearray(segment)
+    changed[place] = address
+    difference = int.from_bytes(segment[place]) - int.from_bytes(address)
+    for at in (_IP_CHECKSUM_AT, _tcp_offset(segment) + 16):
+        adjusted = (int.from_bytes(segment[at : at + 2]) + difference) % 0xFFFF
+        changed[at : at + 2] = adjusted.to_bytes(2)
+    return bytes(changed)
+
+
+def unreachable_reply(frame: bytes, router: IPv4Address) -> bytes | None:
+    """Return the ICMP error of a router that has no route for `frame`, if it would send one."""
+    if frame[12:14] != IPV4 or len(frame) < _IP_DESTINATION.size or is_group(frame[:6]):
+        return None
+    quoted = frame[ETHERNET_BYTES:][:_QUOTED_BYTES].ljust(_QUOTED_BYTES, b"\0")
+    check = checksum(_NETWORK_UNREACHABLE + quoted)
+    message = _NETWORK_UNREACHABLE + check.to_bytes(2) + bytes(4) + quoted
+    ip = (0x45, _IP_HEADER.size + len(message), 64, _ICMP)
+    addresses = router.packed + frame[IP_SOURCE]
+    header = _IP_HEADER.pack(*ip, checksum(_IP_HEADER.pack(*ip, 0, addresses)), addresses)
+    return frame[6:12] + frame[:6] + IPV4 + header + message
+
+
 def checksum(data: bytes) -> int:
     """Return the Internet checksum of an even number of bytes."""
     # The ones' complement sum of 16-bit words is the remainder modulo 0xFFFF.
@@ -97,7 +133,7 @@ def checksum(data: bytes) -> int:
 
 
 def may_forward(frame: bytes, mac: bytes, subnet: IPv4Network) -> bool:
-    """Return whether the guest with the address `mac` may send `frame`.
+    """Return whether the guest with the address `mac` may send `frame` to the uplink.
 
     Only ARP and IPv4 for the guest's own subnet pass, so that no host of the lab can route a
     guest's packets further. A foreign source address would divert another host's traffic.

@@ -9,6 +9,7 @@ from lab.net.vmswitch.forwarding import ARP, SYN, is_syn, refusal_of, tcp_frame
 from lab.net.vmswitch.udp import SERVER_MAC
 
 PROBE_PORTS = range(1024, 65536)
+_ARP_FOR_IPV4 = b"\0\1\x08\0\6\4"
 _ARP_REQUEST = b"\0\1"
 _ARP_REPLY = b"\0\2"
 
@@ -23,6 +24,17 @@ def probe_frame(
         numbers=(0, 0),
         flags=SYN,
     )
+
+
+def arp_request(*, source: IPv4Address, target: IPv4Address, target_mac: bytes) -> bytes:
+    header = target_mac + SERVER_MAC + ARP + _ARP_FOR_IPV4 + _ARP_REQUEST
+    return header + SERVER_MAC + source.packed + bytes(6) + target.packed
+
+
+def answered_address(frame: bytes) -> IPv4Address | None:
+    """Return the address for which an ARP reply answers, or None for any other frame."""
+    is_reply = frame[12:14] == ARP and frame[20:22] == _ARP_REPLY and len(frame) >= 32
+    return IPv4Address(frame[28:32]) if is_reply else None
 
 
 def answer_to_guest(frame: bytes) -> bytes | None:

@@ -16,7 +16,7 @@ timing: {delay: 2s, threshold: 10}
 networks: {lan: {subnet: 10.0.1.0/24, gateway: true}}
 nodes: {node1: {memory: 1GiB}, node2: {memory: 1GiB}}
 vms:
-  db1: {guest: linux, memory: 128MiB, node: node1}
+  db1: {guest: linux, memory: 128MiB, node: node1, ports: [6000, 6001, 6002]}
   db2: {guest: linux, memory: 128MiB, node: node2}
 """
 
@@ -35,7 +35,10 @@ async def test_addresses():
         second = await lab.wait_for_port("db2", 6379)
         if fabric == "loopback":
             await check_one_address(lab, first, second)
+            await check_announced_address(lab, first[0], second[0])
+            await check_bound_servers(lab)
             close_at_once(first)
+        await check_multicast_and_routes(lab)
         await check_redirects(lab)
         await check_probes(lab)
     assert [socket.getaddrinfo, socket.socket.connect] == originals
@@ -48,6 +51,36 @@ async def check_one_address(lab, first, second):
         assert not (await lab.ssh("db2", f"timeout 3 {command}; true")).stdout
 
 
+async def check_announced_address(lab, first, second):
+    assert (await lab.run("vm", "show", "db1"))["guest_addresses"][0] == first
+    assert (await lab.ssh("db1", "hostname -i")).stdout.split() == [first]
+    between_guests = (await lab.ssh("db2", "redis-cli -h db1 client info")).stdout
+    assert f" addr={second}:" in between_guests
+    assert f" laddr={first}:" in between_guests
+    assert f" laddr={first}:" in ask((first, 6379), b"CLIENT INFO\r\n")
+
+
+async def check_bound_servers(lab):
+    outer, inner = (await lab.run("vm", "show", "db1"))["guest_addresses"]
+    for port, address in {6002: "127.0.0.1", 6000: outer, 6001: inner}.items():
+        await lab.ssh("db1", f"httpd -h /www -p {address}:{port}")
+
+    for port in (6000, 6001):
+        assert "200 OK" in ask(await lab.wait_for_port("db1", port), b"GET / HTTP/1.0\r\n\r\n")
+
+
+async def check_multicast_and_routes(lab):
+    answer_groups = "echo 0 >/proc/sys/net/ipv4/icmp_echo_ignore_broadcasts"
+    await lab.ssh("db2", f"{answer_groups}; ip address add 192.0.2.9/32 dev eth0")
+    for group in ("224.0.0.1", "255.255.255.255"):
+        assert "bytes from" in (await lab.ssh("db1", f"ping -c 1 -W 30 {group}")).stdout
+
+    fetch = "wget -qO- http://192.0.2.9/ 2>&1; true"
+    assert "Network is unreachable" in (await lab.ssh("db1", fetch)).stdout
+    await lab.ssh("db1", "ip route add 192.0.2.9 dev eth0")
+    assert (await lab.ssh("db1", fetch)).stdout == "db2\n"
+
+
 def close_at_once(address):
     for _ in range(20):
         with socket.create_connection(address) as client:
@@ -58,7 +91,7 @@ def close_at_once(address):
 
 
 async def check_redirects(lab):
-    (own,) = (await lab.run("vm", "show", "db1"))["guest_addresses"]
+    own = (await lab.run("vm", "show", "db1"))["guest_addresses"][-1]
     with pytest.raises(OSError, match="unreachable"):
         ask((own, 6379))
 
@@ -91,7 +124,9 @@ async def check_probes(lab):
     with pytest.raises(NotSeen):
         await lab.wait_for_port("db1", 6379, within_s=0)
 
+    listening = ["ssh", "http", *(("6000", "6001") if os.environ["FABRIC"] == "loopback" else ())]
+
     async def is_unlisted(_):
-        return (await lab.run("vm", "show", "db1"))["listening"] == ["ssh", "http"]
+        return (await lab.run("vm", "show", "db1"))["listening"] == listening
 
     await lab.expect(is_unlisted, within_s=60)

@@ -242,7 +242,9 @@ def test_guest_cannot_reach_a_listener_outside_its_network(either):
         bound, aimed_at, router = host["cluster"], host["cluster"], host["lan"]
     with either.in_client_namespace(lambda: socket.create_server((bound, 0))) as listener:
         connect = f"nc -w 1 {aimed_at} {listener.getsockname()[1]} </dev/null"
-        _, out, err = either.ssh(f"ip route add default via {router} && {{ {connect}; echo $?; }}")
+        _, out, err = either.ssh(
+            f"ip route replace default via {router} && {{ {connect}; echo $?; }}"
+        )
         assert out == "1\n", err
         assert select.select([listener], [], [], 0)[0] == []
 

@@ -120,7 +120,7 @@ def test_partition_of_nodes_separates_their_guests(lab):
 def test_whole_link_cut_of_one_direction_leaves_the_other(lab):
     address = guest_address(lab.data("vm", "show", "b")["address"])
     # Nothing from b will arrive, and ARP would notice that within seconds. A broadcast needs none.
-    broadcast = IPv4Network(re.search(r"[\d.]+/\d+", lab.ssh("a", "ip route"))[0])[-1]
+    broadcast = IPv4Network(re.search(r"10\.[\d.]+/\d+", lab.ssh("a", "ip route"))[0])[-1]
     before = lab.pings_received()
     cut = lab.fault("cut node2 --network lan --class client --direction out")["id"]
 

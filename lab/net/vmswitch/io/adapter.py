@@ -17,22 +17,20 @@ from lab.net.vmswitch.forwarding import (
     may_forward,
     target_of,
     transport_ports,
+    unreachable_reply,
 )
+from lab.net.vmswitch.guest_addresses import GuestAddresses
 from lab.net.vmswitch.io.gateway import Gateway
 from lab.net.vmswitch.io.links import GuestPort
 from lab.net.vmswitch.io.uplink import Uplink
 from lab.net.vmswitch.probes import PROBE_PORTS, answer_to_guest, probe_frame
+from lab.net.vmswitch.translation import Translation
 from lab.net.vmswitch.vlans import UNTAGGED_PORT, VlanPort
 from protocol.errors import BadFrame
 from protocol.guest_ports import Forward
 from protocol.io.clock import boottime
 from protocol.vm_settings.adapters import parse_mac
-from protocol.vm_switch import (
-    Attach,
-    Plug,
-    guest_address,
-    mac_address,
-)
+from protocol.vm_switch import Attach, Plug, mac_address
 
 if TYPE_CHECKING:
     from lab.net.vmswitch.io.network import Segment
@@ -52,7 +50,9 @@ class AdapterPort(GuestPort):
         self._segment, self._address, self._has_address = segment, address, index == 0
         self._name = ""
         self._station = Station(address, node="")
-        self._own_addresses = {guest_address(address), IPv4Address(address)} if index == 0 else None
+        self.addresses = GuestAddresses(address)
+        self._own_addresses = {self.addresses.inner, self.addresses.outer} if index == 0 else None
+        self._translation = Translation(self.addresses)
         self._probes: dict[int, asyncio.Future[bool]] = {}
         """The probes that await the guest's answer, by their source ports."""
 
@@ -79,10 +79,17 @@ class AdapterPort(GuestPort):
         self._forwards = attach.forwards
         self._segment.register(attach.vm, self._address)
         self._open_gateway()
+        self.addresses.on_attached(is_boot=attach.is_boot)
+        self._ask_for_addresses()
+
+    def _ask_for_addresses(self) -> None:
+        if self._gateway is not None and self.port.is_open(boottime()):
+            self.deliver(self.addresses.questions(self._segment.probe_source, self.mac))
 
     def on_output(self, payload: bytes) -> None:
         segment, plug = self._segment, self.port.plug
         if target_of(payload) == segment.probe_source:
+            self.addresses.on_reply(payload)
             self._send_probe(
                 payload, self._station, CLIENTS, partial(self._on_probe_reply, payload)
             )
@@ -93,23 +100,37 @@ class AdapterPort(GuestPort):
         vlan, frame = admitted
         source = frame[6:12]
         if self._has_address and vlan == plug.vlan.id and dhcp.is_request(frame):
+            self.addresses.on_dhcp_request(wants_outer=dhcp.wants_outer_address(frame))
             if reply := dhcp.reply_to(frame, segment.settings(self._address, self._name)):
                 self.deliver([reply])
             return
         if self._has_address and vlan == plug.vlan.id and dns.is_query(frame, segment.server):
-            if reply := dns.reply_to(frame, segment.look_up):
+            takes_outer = self.addresses.announced == self.addresses.outer
+            if reply := dns.reply_to(frame, partial(segment.look_up, takes_outer=takes_outer)):
                 self.deliver([reply])
             return
-        is_with_clients = not (vlan or plug.segment or segment.is_outer_frame(frame))
-        if (source != self.mac and not plug.may_spoof) or (
-            is_with_clients and not may_forward(frame, source, segment.guest_subnet)
-        ):
+        if source != self.mac and not plug.may_spoof:
             return
         is_for_others = segment.forward_to_guests(frame, self, vlan)
-        uplink = segment.uplink if self._gateway is None else self._gateway[1]
         # A foreign source address would divert the traffic of one of the lab's hosts.
-        if is_for_others and is_with_clients and source == self.mac and uplink is not None:
-            self._send_to_clients(frame, uplink)
+        if is_for_others and source == self.mac and not (vlan or plug.segment):
+            self._send_beyond_guests(frame)
+
+    def _send_beyond_guests(self, frame: bytes) -> None:
+        segment = self._segment
+        if segment.is_outer_frame(frame):
+            return
+        if not may_forward(frame, self.mac, segment.guest_subnet):
+            # Without an answer, a program that tries the internet would wait for its timeout.
+            if reply := unreachable_reply(frame, segment.server):
+                self.deliver([reply])
+        elif self._gateway is None:
+            if segment.uplink is not None:
+                self._send_to_clients(frame, segment.uplink)
+        elif syn := self._translation.take_retry(frame):
+            self._deliver_through_faults(syn, syn, CLIENTS)
+        else:
+            self._send_to_clients(self._translation.to_gateway(frame), self._gateway[1])
 
     async def probe(self, port: int) -> bool:
         """Return whether the guest now accepts connections to `port`. Cancel it on a timeout.
@@ -118,12 +139,18 @@ class AdapterPort(GuestPort):
         """
         if not self.is_open_to_clients or not self.port.is_open(boottime()):
             return False
+        for address in self.addresses.reachable:
+            if await self._probe_address(address, port):
+                return True
+        return False
+
+    async def _probe_address(self, address: IPv4Address, port: int) -> bool:
         source_port = secrets.choice(PROBE_PORTS)
         answer: asyncio.Future[bool] = asyncio.get_running_loop().create_future()
         self._probes[source_port] = answer
         syn = probe_frame(
             source=(self._segment.probe_source, source_port),
-            destination=(guest_address(self._address), port),
+            destination=(address, port),
             destination_mac=self.mac,
         )
         try:
@@ -222,10 +249,11 @@ class AdapterPort(GuestPort):
         screened = gateway.screen(frames)
         if not plug.is_connected or plug.segment or plug.vlan.id:
             return
+        translated = [self._translation.to_guest(frame) for frame in screened]
         if self._segment.faults.is_clean:
-            self.deliver(screened)
+            self.deliver(translated)
         else:
-            for frame in screened:
+            for frame in translated:
                 self._deliver_through_faults(frame, frame, CLIENTS)
 
     def deliver(self, frames: list[bytes]) -> None:
@@ -241,6 +269,7 @@ class AdapterPort(GuestPort):
         if self.link_count:
             self._idle_since = None
             self._open_gateway()
+            self._ask_for_addresses()
         elif self._idle_since is None:
             self._idle_since = now
         elif now > self._idle_since + IDLE_TIMEOUT_S:
@@ -255,6 +284,7 @@ class AdapterPort(GuestPort):
             else:
                 uplink = Uplink(gateway.frames, partial(self._from_gateway, gateway))
                 self._gateway = gateway, uplink
+                self._translation = Translation(self.addresses)
 
     def close_gateway(self) -> None:
         if self._gateway is not None:

@@ -74,11 +74,17 @@ class Segment:
         self._addresses = {vm: at for vm, at in self._addresses.items() if at != address}
         self._addresses[name.lower()] = address
 
-    def look_up(self, name: str) -> IPv4Address | None:
-        """Return the address of the guest that has this VM name, or else this host name."""
+    def look_up(self, name: str, *, takes_outer: bool = True) -> IPv4Address | None:
+        """Return the address of the guest that has this VM name, or else this host name.
+
+        That is the address which it announces, unless the asker cannot use one in 127/8.
+        """
         by_host_name = {host_label(vm): at for vm, at in self._addresses.items()}
         address = self._addresses.get(name.lower()) or by_host_name.get(name.lower())
-        return guest_address(address) if address else None
+        if not address:
+            return None
+        port = self.ports.get((address, 0))
+        return port.addresses.announced if port and takes_outer else guest_address(address)
 
     def settings(self, address: str, name: str) -> dhcp.GuestSettings:
         interface = IPv4Interface((guest_address(address), self.guest_subnet.prefixlen))
