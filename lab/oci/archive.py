@@ -7,7 +7,7 @@ both. The archive and each layer may be compressed.
 import hashlib
 import tarfile
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import IO
 
 from pydantic import BaseModel, Field, TypeAdapter, ValidationError
@@ -66,10 +66,13 @@ class SavedImage:
     variant: str
     """The level of the instruction set that it needs: for amd64, from v1 to v4."""
 
+    origin: str
+    """The same for all builds of one image."""
+
 
 def _for_oldest_processor(images: list[SavedImage]) -> list[SavedImage]:
     """Of one image's builds for several levels, return the one that most processors can run."""
-    if len({image.name for image in images}) > 1:
+    if len({image.origin for image in images}) > 1:
         return images
     lowest = min(image.variant for image in images)
     return [image for image in images if image.variant == lowest]
@@ -99,8 +102,14 @@ class Archive:
         """Return the archive's only image for the guest's processor."""
         images: dict[str, SavedImage] = {}
         try:
-            for image in (*self._docker_images(), *self._oci_images("index.json", "", set())):
+            for image in self._oci_images("index.json", set()):
                 images.setdefault(image.digest, image)
+            for image in self._docker_images():
+                # containerd lists one build here, by its short name. Only the index relates them.
+                indexed = images.get(image.digest, image)
+                images[image.digest] = replace(
+                    image, variant=indexed.variant, origin=indexed.origin
+                )
         except (ValidationError, RecursionError):
             raise BadImage(f"its manifest or configuration is invalid: {SAVE_AGAIN}") from None
         if not images:
@@ -133,7 +142,12 @@ class Archive:
                 yield self._image(name, manifest.config, manifest.layers or [])
 
     def _oci_images(
-        self, path: str, name: str, seen: set[str], variant: str | None = None
+        self,
+        path: str,
+        seen: set[str],
+        name: str = "",
+        origin: str = "",
+        variant: str | None = None,
     ) -> Iterator[SavedImage]:
         """An index lists all platforms, but only those that were pulled are in the archive."""
         if path not in self._members or path in seen:
@@ -142,10 +156,16 @@ class Archive:
         document = _OciDocument.model_validate_json(self._read(path))
         for descriptor in document.manifests or ():
             listed = None if descriptor.platform is None else descriptor.platform.variant
-            yield from self._oci_images(descriptor.path, name or descriptor.name, seen, listed)
+            yield from self._oci_images(
+                descriptor.path,
+                seen,
+                name=name or descriptor.name,
+                origin=origin or descriptor.name or descriptor.digest,
+                variant=listed,
+            )
         if document.config is not None and document.config.path in self._members:
             layers = [layer.path for layer in document.layers or ()]
-            yield self._image(name, document.config.path, layers, variant)
+            yield replace(self._image(name, document.config.path, layers, variant), origin=origin)
 
     def _image(
         self, name: str, config_path: str, layers: list[str], variant: str | None = None
@@ -154,7 +174,7 @@ class Archive:
         digest = hashlib.sha256(text).hexdigest()
         shown = name[:255] if name and name.isprintable() else digest[:12]
         config = ImageConfig.model_validate_json(text)
-        return SavedImage(shown, digest, config, layers, variant or config.variant or "v1")
+        return SavedImage(shown, digest, config, layers, variant or config.variant or "v1", shown)
 
     def _read(self, path: str) -> bytes:
         with self.open(path) as file:

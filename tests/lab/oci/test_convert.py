@@ -146,8 +146,11 @@ def test_layer_that_lost_the_end_of_a_file_is_refused(tmp_path):
         layers.UnpackedLayers(tmp_path).apply(io.BytesIO(whole[:515]), digest(whole), int)
 
 
-def save_builds(path, builds, *, is_in_config):
-    """Write an OCI layout. Each build has a name and a variant, and a file with that variant."""
+def save_builds(path, builds, *, is_in_config, short_name=None):
+    """Write an OCI layout. Each build has a name and a variant, and a file with that variant.
+
+    Like containerd, it lists the first build in a manifest.json too, if it has a `short_name`.
+    """
     files = []
 
     def blob(data):
@@ -162,6 +165,10 @@ def save_builds(path, builds, *, is_in_config):
         listed = {"annotations": {"io.containerd.image.name": name}, "platform": {}}
         (config if is_in_config else listed["platform"])["variant"] = variant
         manifests.append(blob({"config": blob(config), "layers": [blob(layer)]}) | listed)
+    if short_name:
+        config_path, layer_path = (info.name for info, _ in files[:2])
+        first = {"Config": config_path, "RepoTags": [short_name], "Layers": [layer_path]}
+        files.append(entry("manifest.json", json.dumps([first]).encode()))
     files.append(entry("index.json", json.dumps({"manifests": manifests}).encode()))
     path.write_bytes(tar_of(files))
     return str(path)
@@ -175,6 +182,14 @@ def test_build_for_the_oldest_processor_is_chosen(tmp_path, lowest, is_in_config
     converted = convert(save_builds(tmp_path / "app.tar", builds, is_in_config=is_in_config))
 
     assert debugfs(converted, "cat built-for") == f"app:1 {lowest}"
+
+
+@pytest.mark.parametrize("variants", [(None, "v3"), ("v3", None)])
+def test_builds_are_one_image_although_containerd_names_them_differently(tmp_path, variants):
+    builds = [("docker.io/library/app:1", variant) for variant in variants]
+    path = save_builds(tmp_path / "app.tar", builds, is_in_config=False, short_name="app:1")
+
+    assert debugfs(convert(path), "cat built-for") == "docker.io/library/app:1 None"
 
 
 def test_two_images_are_refused_although_their_variants_differ(tmp_path):
