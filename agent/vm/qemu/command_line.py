@@ -68,7 +68,7 @@ def qemu_arguments(
         *("-m", f"{ram_bytes}B"),
         *("-object", f"{backend},mem-path={_path(fds.memory)}"),
         *("-chardev", f"socket,id=monitor,fd={fds.monitor}"),
-        *("-mon", "chardev=monitor,mode=control"),
+        *("-qmp", "chardev:monitor"),
         # The worker turns announcements off. QEMU 7.2 then frees their timer when it loads a state,
         # and crashes at the guest's next reboot, unless the adapter does not offer them.
         *("-global", "virtio-net-device.guest_announce=off"),
