@@ -10,27 +10,6 @@ grow_file_system() {
         echo "hvlab: the file system could not be extended to the size of the disk"
 }
 
-# Puts each of the VM's files on the disk, where it keeps what the program writes to it. Its name
-# there is a digest of the original, so a changed original replaces it.
-install_files() {
-    store=/data/.hvlab-files
-    names=
-    if [ -e $files ]; then
-        tar -xmzf $files -C /run && mkdir -p $store || return
-        while read -r number name; do
-            if [ ! -e "$store/$name" ]; then
-                cp -p "/run/file-$number" $store/new && sync $store/new || return
-                mv $store/new "$store/$name" && sync $store || return
-            fi
-            ln -sf "$store/$name" "/run/file-$number"
-            names="$names $name"
-        done </run/file-names
-    fi
-    for path in "$store"/*; do
-        case "$names " in *" ${path##*/} "*) ;; *) [ ! -e "$path" ] || rm "$path" ;; esac
-    done
-}
-
 prepare() {
     if ! mount -t ext4 -o noinit_itable /dev/vda /data; then
         echo "hvlab: the VM's first disk is missing, or does not hold the image's file system"
@@ -40,8 +19,7 @@ prepare() {
     mount -t cgroup2 cgroup2 /sys/fs/cgroup
     insmod /lib/modules/program/*.ko
     cat /sys/firmware/qemu_fw_cfg/by_name/opt/hvlab/program/raw >/run/config.json
-    files=/sys/firmware/qemu_fw_cfg/by_name/opt/hvlab/files/raw
-    install_files || return 125
+    install_files /sys/firmware/qemu_fw_cfg/by_name/opt/hvlab/files/raw || return 125
     echo 0 >/proc/sys/net/ipv4/ip_unprivileged_port_start
     # Programs look up their own name when they start. A VM without a network gets no address.
     tries=200
@@ -76,6 +54,8 @@ run() {
 
 # shellcheck source=/dev/null
 . /etc/requests
+# shellcheck source=/dev/null
+. /etc/install-files
 while :; do
     # The output is a pipe, as under Docker: a program that is not root can open it as /dev/stdout.
     {

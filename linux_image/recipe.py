@@ -133,8 +133,10 @@ ip address add "$ip/${mask:-24}" dev "$interface"
 """,
 }
 
+FILES_SCRIPT = "etc/install-files"
 SCRIPT_FILES = {
     "etc/rc": "rc.sh",
+    FILES_SCRIPT: "files.sh",
     "etc/integration": "integration.sh",
     "etc/program": "program.sh",
     "etc/requests": "requests.sh",

@@ -32,7 +32,8 @@ _OPEN_FILES_MAX = 65536
 def files_archive(program: Program, files: Sequence[ProgramFile]) -> bytes:
     """Return the archive that the guest unpacks in /run. It has numbers in place of the paths.
 
-    Each line of its `file-names` has a number, and the name of that file on the guest's disk.
+    Each line of its `file-names` has a file's number, digest and path. The guest's disk stores the
+    digests, and a new one replaces what the program has written. So their input cannot change.
     """
     import tarfile  # deferred: every agent imports this module
 
@@ -43,14 +44,14 @@ def files_archive(program: Program, files: Sequence[ProgramFile]) -> bytes:
             content = file.content()
             member = tarfile.TarInfo(f"file-{number}")
             member.size = len(content)
-            member.mode = 0o755 if file.is_executable else 0o644
+            member.mode = file.guest_mode
             member.uid = program.uid
             member.gid = program.gid
             archive.addfile(member, io.BytesIO(content))
             original = f"{file.path}\0{member.mode}\0".encode() + content
-            names += f"{number} {hashlib.sha256(original).hexdigest()[:32]}\n"
+            names += f"{number} {hashlib.sha256(original).hexdigest()[:32]} {file.path}\n"
         member = tarfile.TarInfo("file-names")
-        member.size = len(names)
+        member.size = len(names.encode())
         archive.addfile(member, io.BytesIO(names.encode()))
     return packed.getvalue()
 
@@ -66,12 +67,11 @@ def runtime_config(program: Program, host_name: str, files: Sequence[ProgramFile
         {"destination": path, "type": kind, "source": kind, "options": options}
         for path, kind, options in _FILE_SYSTEMS
     ]
-    # crun resolves the destinations inside the image, also through its symbolic links.
-    sources = {path: path for path in _BIND_MOUNTS}
-    sources |= {file.path: f"/run/file-{number}" for number, file in enumerate(files)}
+    given_paths = {file.path for file in files}
     mounts += [
-        {"destination": path, "type": "bind", "source": source, "options": ["bind"]}
-        for path, source in sources.items()
+        {"destination": path, "type": "bind", "source": path, "options": ["bind"]}
+        for path in _BIND_MOUNTS
+        if path not in given_paths
     ]
     config = {
         "ociVersion": "1.0.2",

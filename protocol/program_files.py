@@ -4,7 +4,7 @@ import base64
 import hashlib
 import zlib
 from collections.abc import Collection, Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import PurePosixPath
 
 from protocol.errors import Refused
@@ -14,6 +14,8 @@ FILES_MAX = 32
 CONTENT_BYTES_MAX = 1 << 20
 COMPRESSED_BYTES_MAX = 32 << 10
 """The limits are for all files of a VM together, which travel in its specification."""
+
+PERMISSION_BITS = 0o777
 
 _PATH_BYTES_MAX = 255
 _KERNEL_FOLDERS = ("dev", "proc", "sys")
@@ -26,16 +28,31 @@ _TOO_LARGE = (
 
 @dataclass(frozen=True, slots=True)
 class ProgramFile:
-    """`parts` is the content in gzip and base64, cut to the length of a message's strings."""
+    """`parts` is the content in gzip and base64, cut to the length of a message's strings.
+
+    `mode` has the permission bits, or is None if only `is_executable` was given, as it was up to
+    0.9.0. It is left out of the `repr` for the reason that `Program` gives.
+    """
 
     path: str
     parts: tuple[str, ...]
     is_executable: bool
+    mode: int | None = field(default=None, repr=False, metadata={"optional": True})
 
     @classmethod
-    def from_gzip(cls, path: str, text: str, *, is_executable: bool) -> "ProgramFile":
+    def from_gzip(
+        cls, path: str, text: str, *, is_executable: bool, mode: int | None = None
+    ) -> "ProgramFile":
         starts = range(0, len(text), STRING_CHARS_MAX)
-        return cls(path, tuple(text[at : at + STRING_CHARS_MAX] for at in starts), is_executable)
+        parts = tuple(text[at : at + STRING_CHARS_MAX] for at in starts)
+        return cls(path, parts, is_executable, mode)
+
+    @property
+    def guest_mode(self) -> int:
+        """It belongs to the program's user, who can always read it."""
+        if self.mode is None:
+            return 0o755 if self.is_executable else 0o644
+        return self.mode & PERMISSION_BITS | 0o400
 
     def compressed(self) -> bytes:
         return base64.b64decode("".join(self.parts), validate=True)
@@ -56,7 +73,8 @@ class ProgramFile:
 
     def digest(self) -> str:
         """Return a value that changes with the content and the mode."""
-        return hashlib.sha256(bytes([self.is_executable]) + self.content()).hexdigest()[:32]
+        mode = bytes([self.is_executable]) if self.mode is None else b"%o\0" % self.mode
+        return hashlib.sha256(mode + self.content()).hexdigest()[:32]
 
 
 def check_image_paths(paths: Collection[str]) -> None:

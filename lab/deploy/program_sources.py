@@ -6,7 +6,9 @@ Their content can change while the topology stays the same, so the VMs themselve
 import asyncio
 import contextlib
 import os
+import stat
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import Any
 
 from cli.io.client import Client
@@ -36,7 +38,7 @@ def read_files(vm: str, files: Mapping[str, str]) -> dict[str, Any]:
 
 def _unpacked(packed: Mapping[str, Any]) -> list[ProgramFile]:
     return [
-        ProgramFile.from_gzip(path, file["gzip"], is_executable=file["executable"])
+        ProgramFile.from_gzip(path, file["gzip"], is_executable=False, mode=file["mode"])
         for path, file in packed.items()
     ]
 
@@ -74,4 +76,6 @@ def _differs(vm: str, path: str, source: str, digest: str) -> bool:
         (file,) = _unpacked(read_files(vm, {path: source}))
     except TopologyError:
         return os.path.lexists(source)  # applying it then says what is wrong
-    return file.digest() != digest
+    # Or the program of a VM of 0.9.0 would lose its writes, although the file is the same.
+    without_mode = replace(file, mode=None, is_executable=bool(file.guest_mode & stat.S_IXUSR))
+    return digest not in (file.digest(), without_mode.digest())

@@ -23,6 +23,7 @@ from protocol.capabilities import parse_capabilities
 from protocol.container_image import parse_command, parse_environment
 from protocol.guest_ports import parse_ports
 from protocol.names import Fill, Workload
+from protocol.program_files import PERMISSION_BITS
 from protocol.vm_settings.table import GENERATED_SETTINGS
 from protocol.workload import parse_workload
 
@@ -67,6 +68,12 @@ Ports = Annotated[tuple[int, ...], BeforeValidator(parse_ports)]
 class FileBody(Body):
     gzip: str = Field(description="the content, compressed with gzip and encoded in base64")
     executable: bool = Field(False, description="true or false")
+    mode: int | None = Field(
+        None,
+        ge=0,
+        le=PERMISSION_BITS,
+        description="the permission bits as a number, such as 384 for 0600, in place of executable",
+    )
 
 
 @with_settings(GENERATED_SETTINGS, request_field)

@@ -75,7 +75,7 @@ def find_defaults(disk_image: str) -> ContainerImage | None:
 
 def _files(given: Mapping[str, FileBody] | None) -> tuple[ProgramFile, ...]:
     return tuple(
-        ProgramFile.from_gzip(path, file.gzip, is_executable=file.executable)
+        ProgramFile.from_gzip(path, file.gzip, is_executable=file.executable, mode=file.mode)
         for path, file in (given or {}).items()
     )
 

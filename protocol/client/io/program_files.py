@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import TypedDict
 
 from protocol.client.errors import Refused, is_lab_error
-from protocol.program_files import COMPRESSED_BYTES_MAX, CONTENT_BYTES_MAX
+from protocol.program_files import COMPRESSED_BYTES_MAX, CONTENT_BYTES_MAX, PERMISSION_BITS
 
 __tracebackhide__ = is_lab_error
 
@@ -18,7 +18,7 @@ Source = str | os.PathLike[str] | bytes
 
 class PackedFile(TypedDict):
     gzip: str
-    executable: bool
+    mode: int
 
 
 def pack_files(files: Mapping[str, Source]) -> dict[str, PackedFile]:
@@ -29,7 +29,7 @@ def pack_files(files: Mapping[str, Source]) -> dict[str, PackedFile]:
     content_bytes = 0
     compressed_bytes = 0
     for path, source in files.items():
-        content, is_executable = _read(path, source)
+        content, mode = _read(path, source)
         compressed = gzip.compress(content, mtime=0)
         content_bytes += len(content)
         compressed_bytes += len(compressed)
@@ -40,14 +40,14 @@ def pack_files(files: Mapping[str, Source]) -> dict[str, PackedFile]:
                 "bad-guest",
             )
         text = base64.b64encode(compressed).decode()
-        packed[os.fspath(path)] = {"gzip": text, "executable": is_executable}
+        packed[os.fspath(path)] = {"gzip": text, "mode": mode}
     return packed
 
 
-def _read(path: str, source: Source) -> tuple[bytes, bool]:
-    """Return the content, and whether it is executable."""
+def _read(path: str, source: Source) -> tuple[bytes, int]:
+    """Return the content, and the permission bits."""
     if isinstance(source, bytes):
-        return source, source.startswith(b"#!")
+        return source, 0o755 if source.startswith(b"#!") else 0o644
     name = os.path.expanduser(source)  # noqa: PTH111 - Path's may raise
     subject = f"cannot read {name[:200]!r} for {path!r}"
     if "\n" in name or "\0" in name:
@@ -57,6 +57,6 @@ def _read(path: str, source: Source) -> tuple[bytes, bool]:
         if not stat.S_ISREG(mode):
             raise Refused(f"{subject}, which is no regular file: name each file", "bad-guest")
         with Path(name).open("rb") as file:
-            return file.read(CONTENT_BYTES_MAX + 1), bool(mode & stat.S_IXUSR)
+            return file.read(CONTENT_BYTES_MAX + 1), mode & PERMISSION_BITS
     except OSError as error:
         raise Refused(f"{subject} ({error.strerror}): name a readable file", "bad-guest") from None

@@ -186,3 +186,31 @@ async def test_outage_lasts_until_all_ports_that_listened_are_back(image):
         assert (await lab.run("vm", "show", "app"))["listening"] == ["ssh", "81", "82"]
         (restart,) = [each for each in await lab.disruptions("app") if each.kind == "restart"]
         assert restart.has_ended
+
+
+async def test_files_keep_their_modes_and_writes_until_they_change(image, tmp_path):
+    key = tmp_path / "key"
+    key.write_text("secret\n")
+    key.chmod(0o600)
+    script = b"""
+    stat -c '%a %u %n' /srv/key /srv/new /srv/new/conf
+    cat /srv/key /srv/new/conf /etc/hosts
+    echo rewritten >/srv/new/next && mv /srv/new/next /srv/new/conf
+    """
+    files = {"/link/key": key, "/link/new/conf": b"first\n", "/etc/hosts": b"own\n"}
+    files["/server"] = script
+
+    async with Lab(topology=TOPOLOGY) as lab:
+        await lab.create_vm("app", "128MiB", container_image=image, files=files)
+        await lab.expect(lambda now: now.vms["app"].state == "Offline", within_s=240)
+        assert (await lab.output("app")).splitlines()[1:-1] == [
+            *("600 70 /srv/key", "755 70 /srv/new", "644 70 /srv/new/conf"),
+            *("secret", "first", "own"),
+        ]
+
+        key.write_text("changed\n")
+        await lab.run("vm", "set", "app", files=f"/link/key={key}", remove_files="/server")
+        await lab.run("vm", "start", "app")
+        await lab.wait_for_port("app", 81)
+        read = await lab.exec("app", "/busybox cat /srv/key /srv/new/conf /server")
+        assert read.stdout == f"changed\nrewritten\n{SERVER.decode()}"

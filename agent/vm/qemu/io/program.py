@@ -5,6 +5,7 @@ import os
 
 from agent.vm.qemu.io.device import Device, DeviceContext
 from linux_image.io.cache import LinuxImage, require_image
+from linux_image.recipe import FILES_SCRIPT
 from linux_image.runtime import files_archive, runtime_config
 from protocol.errors import Refused
 from protocol.io.kernel import memfd_create
@@ -67,4 +68,4 @@ class ProgramSettings(Device):
 def _unpacks_files(image: LinuxImage) -> bool:
     """An image that the user has named may have the scripts of an earlier release."""
     with image.initrd.open("rb") as file, mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ) as data:
-        return data.find(_FILES.encode()) >= 0
+        return data.find(FILES_SCRIPT.encode()) >= 0
