@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from agent.policies import BUILT_IN, PolicyRegistry
 from protocol.installation import DEFAULT_INSTALLATION, Installation
 from protocol.migration_options import DEFAULT_DOWNTIME_S
-from protocol.names import PAGE_BYTES, Endpoint, LinuxTracking, NodeName
+from protocol.names import PAGE_BYTES, QEMU_MACHINE, Endpoint, LinuxTracking, NodeName
 from protocol.processors import DEFAULT_PROCESSOR, Processor
 
 
@@ -109,6 +109,7 @@ class AgentConfig:
     """What the machine lacks to run Linux guests; empty if nothing, None if it was not probed."""
 
     linux_tracking: LinuxTracking = LinuxTracking.KERNEL
+    machine_types: tuple[str, ...] = (QEMU_MACHINE,)
 
     has_local_storage: bool = False
     """Whether VMs can have files on the node's drive C:. A simulated node has no such drive."""

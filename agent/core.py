@@ -620,6 +620,7 @@ class AgentCore:
             self._installation(),
             self.config.linux_problem,
             has_local_storage=self.config.has_local_storage,
+            machine_types=self.config.machine_types,
         )
 
     def _on_guest_observed(self, event: events.GuestObserved, now: float) -> list[Action]:

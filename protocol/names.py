@@ -49,7 +49,7 @@ WORKLOAD_PART_BYTES_MIN = 1 << 20
 POWERED_OFF = "The guest powered off."
 
 QEMU_MACHINE = "pc-i440fx-7.2"
-"""The machine type of new Linux VMs. Being versioned, it migrates between QEMU releases."""
+"""The machine type of a Linux VM that has never started, and of all up to 0.9.0."""
 
 POLICIES = ("2008r2", "downtime", "clark", "auto-converge", "ramp", "post-copy")
 """Built-in migration policies; the first is the default.
@@ -416,7 +416,7 @@ class LinuxGuest:
     - `kernel`: an absolute path on the nodes; empty for the built-in image's kernel.
     - `initrd`: likewise; empty for the built-in image's if `kernel` is empty too, else for none.
     - `append`: additional kernel arguments.
-    - `machine`: QEMU's machine type, which stays the same for the life of the VM.
+    - `machine`: QEMU's machine type, as chosen at the last cold start. A device state needs it.
     - `disk_image`: the path of a file with which its first disk is filled when that is created.
     - `boot`: `kernel`, or `disk` to start the boot loader on its first disk.
     """

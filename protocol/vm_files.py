@@ -6,7 +6,7 @@ import zlib
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from protocol.names import NodeName, VhdKind, VmDisk, VmName, VmSpec, VolumeName
+from protocol.names import QEMU_MACHINE, NodeName, VhdKind, VmDisk, VmName, VmSpec, VolumeName
 from protocol.naming import file_key, file_name, has_suffix, is_file_name
 
 VHD_BYTES_MAX = 2040 << 30
@@ -76,6 +76,8 @@ def hardware_digest(spec: VmSpec) -> int:
         parts += [spec.booted_processors, len(spec.disks), len(spec.dvds), adapters]
     if spec.accelerator == "kvm":  # an emulated guest keeps the digest that earlier releases stored
         parts.append(1)
+    if spec.guest is not None and spec.guest.machine != QEMU_MACHINE:  # likewise
+        parts.append(zlib.crc32(spec.guest.machine.encode()))
     return zlib.crc32(f"{spec.workload.name} {parts}".encode())
 
 

@@ -64,6 +64,7 @@ def run(args: argparse.Namespace, source: type[Source] | None = None) -> None:
     linux = probe_support(tracker)
     args.linux_problem, args.linux_tracker = linux.problem or "", linux.tracker
     args.linux_tracking = linux.tracking
+    args.machine_types = linux.machine_types
     if linux.problem is None:
         Logger().info("linux-tracker-chosen", tracker=linux.tracker, why=linux.reason)
         if args.accelerator == "kvm":
@@ -164,6 +165,7 @@ def build_config(
         certificate=certificate,
         linux_problem=args.linux_problem,
         linux_tracking=args.linux_tracking,
+        machine_types=args.machine_types,
         has_local_storage=True,
         processor=PROCESSORS[args.processor].with_accelerator(args.accelerator),
         installation=Installation(

@@ -16,6 +16,7 @@ from coordinator.eventlog.isolation import wait_ended
 from coordinator.groups import (
     holding,
     isolation,
+    machine_types,
     placement_rules,
     processors,
     waits,
@@ -65,6 +66,7 @@ def assign_owner(state: CoreState, vm: VmRow, node: NodeName) -> VmRow:
         spec = processors.with_host_processor(replace(spec, booted_bytes=0), agent.hello.processor)
         if spec.guest is not None:
             spec = replace(spec, booted_processors=vm.settings.processor_count)
+            spec = machine_types.with_machine_type(state, spec, agent.hello)
         spec = mac_addresses.without_taken(state, vm.name, spec)
         spec = mac_addresses.without_foreign(state, node, spec)
     return replace(

@@ -9,7 +9,14 @@ from collections.abc import Callable, Mapping, Set
 from dataclasses import dataclass, replace
 
 from coordinator.drives import isos
-from coordinator.groups import capabilities, capacity, migration_slots, processors, releases
+from coordinator.groups import (
+    capabilities,
+    capacity,
+    machine_types,
+    migration_slots,
+    processors,
+    releases,
+)
 from coordinator.groups.rules import affinity
 from coordinator.networks import links, mac_addresses, switches
 from coordinator.networks.networks import migration_networks
@@ -347,6 +354,22 @@ def has_its_processor_features(need: Need, node: NodeName) -> Obstacle | None:
     return Obstacle(refusal, reason, processors.remedy_for(vm.spec, agent.hello.processor))
 
 
+def has_its_machine_type(need: Need, node: NodeName) -> Obstacle | None:
+    """Only a guest that keeps its memory needs the type with which it was started."""
+    vm = need.vm
+    if vm.spec.saved is None and need.arrival not in (Arrival.LIVE, Arrival.QUICK):
+        return None
+    missing = machine_types.missing_type(need.state, node, vm.spec)
+    if not missing:
+        return None
+    message = (
+        f"VM {vm.name} was started with the machine type {missing}, which the QEMU of node {node} "
+        f"lacks: {machine_types.REMEDY}."
+    )
+    refusal = Declined(ErrorCode.NO_LINUX, message, is_lab_limit=True)
+    return Obstacle(refusal, f"lacks the machine type {missing}", machine_types.REMEDY)
+
+
 def has_enough_processors(need: Need, node: NodeName) -> Obstacle | None:
     """Hyper-V lets a VM have more processors than its host, but does not start it there."""
     vm = need.vm
@@ -480,6 +503,7 @@ RULES: tuple[Rule, ...] = (
     Rule(opens_its_isos),
     # An import may bring a saved state that the node cannot resume. It can be discarded later.
     Rule(has_its_processor_features, skips={Arrival.NEW, Arrival.STRANDED}, suggests_nodes=True),
+    Rule(has_its_machine_type, skips={Arrival.NEW, Arrival.STRANDED}, suggests_nodes=True),
     Rule(
         has_enough_processors,
         skips={Arrival.AT_REST, Arrival.STRANDED},

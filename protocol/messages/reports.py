@@ -7,6 +7,7 @@ from protocol.installation import DEFAULT_INSTALLATION, Installation
 from protocol.messages.header import Header
 from protocol.messages.power import GuestReport
 from protocol.names import (
+    QEMU_MACHINE,
     AttemptId,
     ClusterId,
     Decision,
@@ -129,6 +130,9 @@ class Hello:
 
     has_local_storage: bool = False
     """Whether VMs can have files on the node's drive C:. A simulated node has no such drive."""
+
+    machine_types: tuple[str, ...] = (QEMU_MACHINE,)
+    """Those of its QEMU, the preferred one first."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -168,9 +168,8 @@ def _read_manifest(session: Session, folder: str) -> dict[str, Any]:
         body["switch"] = manifest["switch"] or None
         body |= _stored_settings(manifest) | {"hardware": manifest.get("hardware")}
         if guest := manifest.get("guest"):
-            options = {key: value for key, value in dict(guest).items() if key != "machine"}
             body |= {"guest": "linux", "workload": None}
-            body |= {key: value for key, value in options.items() if value}
+            body |= {key: value for key, value in dict(guest).items() if value}
     except Refused as exc:
         raise UsageError(exc.message) from exc
     except (OSError, ValueError, KeyError, TypeError) as exc:

@@ -7,7 +7,7 @@ from typing import Any, TypeVar
 from coordinator import preconditions
 from coordinator.drives import firmware, slots
 from coordinator.eventlog import checkpoints as entries
-from coordinator.groups import processors
+from coordinator.groups import machine_types, processors
 from coordinator.requests import Declined, Request
 from coordinator.storage.disks import queries
 from coordinator.storage.vm import requirements, vhds
@@ -299,6 +299,8 @@ class ApplyCheckpointPlan(_CheckpointPlan[ApplyCheckpoint]):
                 )
                 return Declined(ErrorCode.DISK_HAS_CHECKPOINTS, message, is_lab_limit=True)
         if refusal := processors.check_revert(state, vm, job.subject):
+            return refusal
+        if refusal := machine_types.check_revert(state, vm, job.subject):
             return refusal
         return _check_configuration(state, vm, job.subject) or _check_depth(vm, job) or job
 

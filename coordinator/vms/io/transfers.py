@@ -44,6 +44,11 @@ class ImportBody(CreateBody):
     processor: Name | None = Field(
         None, description="the name of the processor that the saved guest ran on, such as Xeon 5500"
     )
+    machine: str | None = Field(
+        None,
+        pattern=r"^[a-z0-9.-]{1,40}$",
+        description="the machine type with which a saved Linux guest ran, such as pc-i440fx-7.2",
+    )
     saved: int | None = Field(
         None, ge=0, lt=2**63, description="the number in the folder's saved/state.json, if any"
     )
@@ -104,6 +109,8 @@ def import_request(body: ImportBody) -> ImportVm | Reply:
         spec = _with_adapter_changes(_with_hardware(create.spec, body.hardware), body)
     except ValueError as exc:
         return error(ErrorCode.BAD_REQUEST, f"The export's hardware is invalid: {exc}.")
+    if body.machine and spec.guest:
+        spec = replace(spec, guest=replace(spec.guest, machine=body.machine))
     if body.disk_folder is not None:
         spec = _with_disks_in(spec, body.disk_folder, body.name)
     return ImportVm(replace(create, spec=spec), body.folder, body.processor or "", saved)

@@ -16,6 +16,7 @@ from typing import Any
 
 from agent.vm.qemu.command_line import Descriptors, qemu_arguments
 from agent.vm.qemu.io.nic import adapter_arguments
+from agent.vm.qemu.io.probe import list_machine_types
 from lab.bench.experiment.testbed import MIGRATION_TIMEOUT_S
 from lab.bench.linux.clients import GuestLost, wait_for_redis
 from lab.bench.linux.results import Migrated
@@ -146,7 +147,8 @@ def _arguments(
     guest: "QemuGuest", fds: Descriptors, frames_fd: int, *, is_target: bool, populates: bool
 ) -> list[str]:
     """Return hvlab's options, but with QEMU's own RAM."""
-    spec = VmSpec(guest.memory_bytes, LINUX_WORKLOAD, Fill.ZERO, 0, guest=LinuxGuest())
+    linux = LinuxGuest(machine=list_machine_types(guest.program)[0])
+    spec = VmSpec(guest.memory_bytes, LINUX_WORKLOAD, Fill.ZERO, 0, guest=linux)
     words = qemu_arguments(spec, fds, [guest.image.append], is_incoming=is_target)
     words.remove("-S")
     ram = f"memory-backend-ram,id=ram,size={spec.ram_pages * PAGE_BYTES}"

@@ -8,7 +8,6 @@ from typing import NamedTuple
 
 from agent.vm.qemu.command_line import cpu_model
 from agent.vm.qemu.io.probe import PROGRAM, find_qemu
-from protocol.names import QEMU_MACHINE
 from protocol.processors import Processor
 
 KVM_DEVICE = Path("/dev/kvm")
@@ -42,7 +41,7 @@ def probe_kvm(
     argv = [
         find_qemu() or PROGRAM,
         *("-nodefaults", "-no-user-config", "-display", "none", "-S", "-qmp", "stdio"),
-        *("-accel", "kvm", "-machine", f"{QEMU_MACHINE},smm=off"),
+        *("-accel", "kvm", "-machine", "pc,smm=off"),
         *("-cpu", cpu_model(model.with_accelerator("kvm"))),
     ]
     try:

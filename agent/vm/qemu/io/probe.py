@@ -9,13 +9,14 @@ import shutil
 import signal
 import subprocess
 import tempfile
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from agent.memory.io.compare_tracker import COMPARE
 from agent.memory.io.dirty_tracker import KERNEL
 from agent.vm.qemu.io.inject import WrapperError, is_script, spawn_tracked
-from protocol.names import QEMU_MACHINE, LinuxTracking
+from agent.vm.qemu.machine_types import types_in_listing, types_in_program
+from protocol.names import LinuxTracking
 
 PROGRAM = "qemu-system-x86_64"
 TRACKER_VARIABLE = "HVLAB_LINUX_TRACKER"
@@ -38,6 +39,7 @@ class LinuxSupport:
     tracker: str = COMPARE
     reason: str = ""
     has_postcopy: bool = False
+    machine_types: tuple[str, ...] = ()
 
     @property
     def tracking(self) -> LinuxTracking:
@@ -87,8 +89,19 @@ def probe_support(tracker: str, architecture: str = platform.machine()) -> Linux
         return LinuxSupport(
             f"{TRACKER_VARIABLE} is {wanted!r}: set it to auto, {KERNEL} or {COMPARE}"
         )
-    if problem := _probe_machine(program) or _probe_wrapper(program):
+    try:
+        types = list_machine_types(program)
+    except (OSError, subprocess.TimeoutExpired) as error:
+        return LinuxSupport(f"{program} does not run ({error}): reinstall QEMU")
+    if not types:
+        return LinuxSupport(f"{program} has no usable machine type: install QEMU 7.2 or later")
+    if problem := _probe_wrapper(program):
         return LinuxSupport(problem)
+    support = _choose_tracker(program, wanted, tracker, architecture)
+    return support if support.problem else replace(support, machine_types=types)
+
+
+def _choose_tracker(program: str, wanted: str, tracker: str, architecture: str) -> LinuxSupport:
     if wanted == COMPARE:
         return LinuxSupport(None, COMPARE, f"{TRACKER_VARIABLE} selects it")
     try:
@@ -145,21 +158,17 @@ def _probe_wrapper(program: str) -> str | None:
     return str(WrapperError(program)) if pids and pids != [str(child.pid)] else None
 
 
-def _probe_machine(program: str) -> str | None:
-    machine = QEMU_MACHINE.encode()
-    try:
-        if _contains(Path(program), machine):  # saves starting QEMU with every agent
-            return None
-        listed = subprocess.run(
-            [program, "-machine", "help"], capture_output=True, timeout=_LIST_TIMEOUT_S, check=False
-        )
-    except (OSError, subprocess.TimeoutExpired) as error:
-        return f"{program} does not run ({error}): reinstall QEMU"
-    if machine in listed.stdout.split():
-        return None
-    return f"{program} lacks the machine type {QEMU_MACHINE}: install QEMU 7.2 or later"
-
-
-def _contains(path: Path, text: bytes) -> bool:
-    with path.open("rb") as file, mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ) as content:
-        return content.rfind(text) >= 0
+def list_machine_types(program: str) -> tuple[str, ...]:
+    """Return its types, the preferred one first. Raises OSError or subprocess.TimeoutExpired."""
+    with (
+        Path(program).open("rb") as file,
+        mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ) as mapping,
+        memoryview(mapping) as content,
+    ):
+        # This saves starting QEMU with every agent.
+        if not is_script(program) and (types := types_in_program(content)):
+            return types
+    listed = subprocess.run(
+        [program, "-machine", "help"], capture_output=True, timeout=_LIST_TIMEOUT_S, check=False
+    )
+    return types_in_listing(listed.stdout)

@@ -19,7 +19,9 @@ from protocol.workload import LINUX_BYTES_MIN, LINUX_WORKLOAD
 
 _TIMEOUT_S = 60.0
 _DISK_BYTES = 1 << 20
-_SPEC = VmSpec(LINUX_BYTES_MIN, LINUX_WORKLOAD, Fill.ZERO, 0, guest=LinuxGuest(boot="disk"))
+_SPEC = VmSpec(
+    LINUX_BYTES_MIN, LINUX_WORKLOAD, Fill.ZERO, 0, guest=LinuxGuest(machine="pc", boot="disk")
+)
 """The trial VM, which has every device. Only the firmware runs, so no kernel is needed."""
 
 

@@ -116,6 +116,7 @@ class TopologyCluster(SimCluster):
         )
         args.linux_problem = default.linux_problem
         args.linux_tracking = default.linux_tracking
+        args.machine_types = default.machine_types
         config = build_config(args, default.endpoint, default.tracker, default.policies, b"")
         return replace(config, limits=default.limits, has_local_storage=False)
 

@@ -173,7 +173,7 @@ sealed class Importer
                 body.Remove("workload");
                 body["guest"] = "linux";
                 foreach (var (key, value) in guest)
-                    if (key != "machine" && value?.ToString() is { Length: > 0 }) body[key] = value.DeepClone();
+                    if (value?.ToString() is { Length: > 0 }) body[key] = value.DeepClone();
             }
             if (export["hardware"] is { } hardware) body["hardware"] = hardware.DeepClone();
             if (export["settings"] is not (null or JsonObject)) throw new JsonException("'settings' is not an object");
