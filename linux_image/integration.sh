@@ -9,19 +9,14 @@ exec 3<>/run/integration
 # shellcheck source=/dev/null
 . /etc/requests
 
-# The guest's clock stands still in a pause, but the real-time clock follows the host.
-synchronize_time() {
-    read -r host_time </sys/class/rtc/rtc0/since_epoch || return
-    # shellcheck disable=SC3028 # BusyBox has this variable
-    if [ $((host_time - EPOCHSECONDS)) -lt 2 ]; then
-        late_beats=0
-        return
-    fi
-    # Not at once: a host that has just resumed the guest may not have turned this off yet.
-    late_beats=$((late_beats + 1))
-    [ $late_beats -ge 3 ] || return
-    read -r flag </sys/firmware/acpi/interrupts/gpe0F
-    case $flag in *EN*) ;; *) hwclock -u -s ;; esac
+# Sleeps for $1 fifths of a second, or until the host has a request. It raises no interrupt for that.
+# A line in the pipe means that the addresses or the readiness have changed.
+wait_for_news() {
+    naps=$1
+    until read -r -t 0.2 _ <&3; do
+        [ $((naps -= 1)) -gt 0 ] && ! has_request || return
+    done
+    age=10
 }
 
 # Writes all data to the disks, and holds back further writes. /run/frozen lists what to thaw.
@@ -66,14 +61,18 @@ find_listeners() {
 }
 
 report_format='hvlab-is1\t%s\t%.860s\t%s\t%s\nready\t%s\t%s\nports\t%s\t%s\n'
-report_format=$report_format'state\t%s\t%s\t%s\t%s\nfiles\t%s\t%s\n'
+report_format=$report_format'state\t%s\t%s\t%s\t%s\nfiles\t%s\t%s\nclock\t'
 
 # shellcheck disable=SC2154,SC2059 # from /etc/requests; the format is constant
 report() {
     beat=$((beat + 1))
-    read_clock
-    printf "$report_format" $beat "$addresses" "$name" $beat "$ready" $beat "$open" $beat \
-        "$is_saving" "$applied" "$now_us" $beat "$file_systems" $beat >/dev/mem
+    {
+        read_clock
+        printf "$report_format" $beat "$addresses" "$name" $beat "$ready" $beat "$open" $beat \
+            "$is_saving" "$applied" "$now_us" $beat "$file_systems" $beat
+        read_clock # again, so that the host knows a time before which it was not read
+        printf '%s\t%s\n' "$now_us" $beat
+    } >/dev/mem
 }
 
 # A guest is ready once one of its own ports listens, and all that listened before this boot.
@@ -95,7 +94,7 @@ for port in $built_in; do
     case $watched in *,$port,*) ;; *) watched=$watched$port, ;; esac
 done
 
-beat=0 age=10 late_beats=0 ready=0 is_saving=0
+beat=0 age=10 ready=0 is_saving=0 is_rtc_stale=0
 thaw_file_systems # if this script was killed, and has been restarted
 trap 'thaw_file_systems; exit' TERM
 while :; do
@@ -129,11 +128,13 @@ while :; do
         [ $is_saving = 0 ] || continue
     fi
     if has_request || [ $file_systems != thawed ]; then
-        interval=0.02 late_beats=0 age=0
+        age=0
+        read -r -t 0.02 _ <&3 && age=10
     else
-        if [ $ready = 1 ]; then interval=1; else interval=0.5; fi
-        synchronize_time
+        if [ $is_rtc_stale = 1 ]; then # a reboot takes its time from there
+            hwclock -u -w
+            is_rtc_stale=0
+        fi
+        if [ $ready = 1 ]; then wait_for_news 5; else wait_for_news 2; fi
     fi
-    # A line in the pipe means that the addresses or the readiness have changed.
-    read -r -t $interval _ <&3 && age=10
 done

@@ -17,7 +17,7 @@ distributions have no such keyring, or one that is too old.
 """
 
 KERNEL_PACKAGE = "linux-image-cloud-amd64"
-PACKAGES = ("busybox-static", "crun", "dropbear-bin", "e2fsprogs", "redis-tools")
+PACKAGES = ("busybox-static", "crun", "dropbear-bin", "e2fsprogs", "linuxptp", "redis-tools")
 
 PROGRAMS = {
     "busybox": "busybox",
@@ -26,6 +26,7 @@ PROGRAMS = {
     "mkfs.ext4": "mke2fs",
     "e2fsck": "e2fsck",
     "resize2fs": "resize2fs",
+    "phc_ctl": "phc_ctl",  # BusyBox can step the clock only to a whole second
     "redis-server": "redis-check-rdb",  # one program, which acts according to its name
     "redis-cli": "redis-cli",
     "redis-benchmark": "redis-benchmark",

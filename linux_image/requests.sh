@@ -14,15 +14,6 @@ read_clock() {
     now_us=${now_us%.*}${now_us#*.}
 }
 
-# Moves the clock by $1 microseconds. date takes only whole seconds, so wait for the next one.
-step_clock() {
-    read_clock
-    target_us=$((now_us + $1))
-    usleep $((1000000 - target_us % 1000000))
-    date -s @$((target_us / 1000000 + 1)) >/dev/null
-    hwclock -u -w
-}
-
 # Waits up to a second for the restore of the checkpoint that is being taken, and then carries on.
 # It starts no process before it reports, because the new QEMU has yet to translate all code.
 await_restore() {
@@ -35,9 +26,8 @@ await_restore() {
     # Linux takes a new key for its generator when it is told that a snapshot is being restored.
     true >/dev/snapshot
     # shellcheck disable=SC2034 # for /etc/integration
-    is_saving=0 last_shift_us=0 applied="0 0"
+    is_saving=0 last_shift_us=0 applied="0 0" is_rtc_stale=1
     report
-    hwclock -u -w
 }
 
 # /etc/program holds the program back while /run/killed exists, and then creates /run/held.
@@ -56,24 +46,21 @@ release_program() {
 
 serve_request() {
     has_request || return
-    read_clock
-    before_us=$now_us
     # shellcheck disable=SC2046 # the request is a list of words
     set -- $(dd if=/dev/mem bs=256 skip=7 count=1 2>/dev/null)
-    read_clock
-    # A request names the beat that it answers, so that one from before a pause or a boot is ignored.
+    # A request names the beat that it answers, so that no step is taken twice.
     # shellcheck disable=SC2154 # from /etc/integration
-    [ "$1" = hvlab-rq1 ] && [ "$2" = "$beat" ] && [ "$6" = "$beat" ] || return
-    [ $((now_us - before_us)) -lt 1000000 ] || return
-    is_killed=$3 shift_us=$4 lab_time_us=$5
+    [ "$1" = hvlab-rq1 ] && [ "$2" = "$beat" ] && [ "$9" = "$beat" ] || return
+    is_killed=$3 shift_us=$4 step_us=$7 slew_us=$8
 
-    if [ -z "$applied" ]; then
-        # The clock has come from the real-time clock, which may predate the last shift.
-        error_us=$((lab_time_us - now_us))
-        [ "$lab_time_us" = 0 ] || [ "${error_us#-}" -lt 2000000 ] || step_clock $error_us
-    elif [ "$shift_us" != "$last_shift_us" ]; then
-        step_clock $((shift_us - last_shift_us))
+    # After a boot, the clock has come from the real-time clock, which has the shift already.
+    if [ -n "$applied" ] && [ "$shift_us" != "$last_shift_us" ]; then
+        step_us=$((step_us + shift_us - last_shift_us))
+        # shellcheck disable=SC2034 # for /etc/integration
+        is_rtc_stale=1
     fi
+    [ "$step_us" = 0 ] || phc_ctl -q -Q -- CLOCK_REALTIME adj "${step_us}e-6"
+    [ "$slew_us" = 0 ] || adjtimex -q -o "$slew_us"
     if [ "$is_killed" = 1 ]; then
         kill_program
     elif [ -e /run/killed ]; then

@@ -4,6 +4,7 @@ import sys
 import threading
 from collections.abc import Callable
 from ipaddress import ip_address
+from typing import Any
 
 from hvlab._shared import SERVICES, Command, Site, child_environment, in_thread
 from hvlab.errors import Refused, is_expected
@@ -36,10 +37,18 @@ class PortProbe:
         self._observer: Command | None = None
 
     async def ask(self) -> bool:
+        reply = await self._ask(*self._words)
+        return bool(reply["listens"])
+
+    async def is_up_to_date(self, vm: str) -> bool:
+        """Return whether the guest has followed each fault and heal, and has set its clock."""
+        reply = await self._ask("up-to-date", vm)
+        return bool(reply["is_up_to_date"])
+
+    async def _ask(self, *words: str) -> Any:
         site = await in_thread(self._find_site)
         observer = self._observer = self._observer or site.observer()
-        reply = await in_thread(lambda: observer.ask(*self._words))
-        return bool(reply["listens"])
+        return await in_thread(lambda: observer.ask(*words))
 
     def end(self) -> None:
         if self._observer is not None:

@@ -93,9 +93,9 @@ class LabGuests(LabBase):
     ) -> tuple[str, int]:
         """Wait until a Linux VM listens on a port now. Return the host and port for a client.
 
-        Both stay the same after a migration and a failover. `command` is then repeated, as by
-        `exec`, until it succeeds. Raises `Failed` if the VM fails or its program exits first, and
-        `NotSeen` after `within_s`.
+        Both stay the same after a migration and a failover. The guest has then followed each heal,
+        and has set its clock. `command` is then repeated, as by `exec`, until it succeeds. Raises
+        `Failed` if the VM fails or its program exits first, and `NotSeen` after `within_s`.
 
         ```python
         host, port = await lab.wait_for_port("web01", 6379)
@@ -114,6 +114,7 @@ class LabGuests(LabBase):
             row,
             key,
             probe=probe.ask,
+            is_up_to_date=partial(probe.is_up_to_date, row["name"]),
             run_command=run_command,
             read_last_lines=last_lines,
         )

@@ -36,7 +36,8 @@ def find_exit(earlier: Sequence[Row], later: Sequence[Row]) -> str | None:
 class PortWait:
     """One call of `Lab.wait_for_port`. `port` is a key of the VM's `ports`.
 
-    What the API says may be seconds old. So `probe` then asks the guest whether it listens now.
+    What the API says may be seconds old. So `probe` then asks the guest whether it listens now,
+    and `is_up_to_date` whether it has caught up with the heals and the time that it has missed.
     """
 
     def __init__(
@@ -46,6 +47,7 @@ class PortWait:
         port: str,
         *,
         probe: Callable[[], Awaitable[bool]],
+        is_up_to_date: Callable[[], Awaitable[bool]],
         run_command: Callable[[], Awaitable[CommandResult]] | None,
         read_last_lines: Callable[[], Awaitable[str]],
     ) -> None:
@@ -55,6 +57,8 @@ class PortWait:
         self._port = port
         self._probe = probe
         self._has_answered = False
+        self._is_up_to_date = is_up_to_date
+        self._is_behind = False
         self._run_command = run_command
         self._read_last_lines = read_last_lines
         self._earlier: Sequence[Row] | None = None
@@ -95,7 +99,8 @@ class PortWait:
         if self._command is not None and not self._command.done():
             return False
         self._has_answered = await self._probe()
-        if not self._has_answered:
+        self._is_behind = self._has_answered and not await self._is_up_to_date()
+        if self._is_behind or not self._has_answered:
             await self._cancel_command()
             return False
         if self._run_command is None or (self._command is not None and self._command.result()):
@@ -174,6 +179,11 @@ class PortWait:
                 f"{name} does not answer on port {self._port}, although it last said that it "
                 "listens: its program has just closed the port, or a fault has stopped the guest "
                 "or cut its node off"
+            )
+        if self._port in self._listening and self._is_behind:
+            return (
+                f"{name} listens, but has not confirmed its clock and its faults: look for "
+                "/etc/integration among its processes"
             )
         if self._port in self._listening:
             return f"{name} listens, but the command has not succeeded: {self._command_failure}"

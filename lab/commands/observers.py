@@ -28,6 +28,7 @@ from lab.commands.program_output import read_consoles, read_output
 from lab.commands.replies import print_failure, print_reply
 from lab.common.errors import LabError
 from lab.common.polling import Poll
+from lab.faults.guest_requests import is_up_to_date
 from lab.net.clients.serial_console import recent_lines
 from lab.net.fabric.switch_config import switch_folder
 from lab.net.vmswitch.control import probe_port
@@ -142,6 +143,8 @@ async def _serve_guests(lab: LabRecord, words: Sequence[str]) -> Data:
             return {"logs": read_consoles(folder, json.loads(vms))}
         case ["probe", address, port]:
             return {"listens": probe_port(folder, address, int(port))}
+        case ["up-to-date", vm]:
+            return {"is_up_to_date": await is_up_to_date(lab, vm, REQUEST_TIMEOUT_S)}
         case ["prepare", vms]:
             return asdict(await prepare_guests(lab, json.loads(vms)))
         case ["before-restore", vms]:

@@ -9,7 +9,7 @@ import dataclasses
 import os
 import shutil
 import signal
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -163,10 +163,11 @@ def release_networks(home: Home, lab: str, fabric: str) -> None:
 
 
 def signal_node(
-    record: LabRecord, node: str, sig: signal.Signals, *, whole: bool
+    record: LabRecord, node: str, sig: signal.Signals, *, whole: bool, spared: Collection[int] = ()
 ) -> tuple[Process, ...]:
     """Send `sig` to the node's agent, and with `whole` to all the node's other processes.
 
+    The pids in `spared` do not get it.
     Return the recipients. To kill a node, use `kill_node`, which also waits for it to exit.
     """
     agent = record.node(node).process
@@ -175,7 +176,7 @@ def signal_node(
     members = {*endpoints, *descendants(agent, *endpoints)} if whole else set()
     signalled: set[Process] = set()
     while new := members - signalled:  # repeat for processes that were forked meanwhile
-        reached += [member for member in new if send_signal(member, sig)]
+        reached += [each for each in new if each.pid not in spared and send_signal(each, sig)]
         signalled |= new
         members = set(descendants(agent, *endpoints))
     if not reached:

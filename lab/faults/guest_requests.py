@@ -6,6 +6,7 @@ from dataclasses import dataclass, replace
 
 from agent.vm.qemu.io.request_file import read_requests, write_requests
 from agent.vm.qemu.requests import GuestRequest, LabRequests
+from agent.vm.qemu.time_sync import Offset
 from cli.errors import Inconclusive
 from lab.common.polling import Poll
 from lab.faults.effects import ClockShift, Effect, GuestEffect, GuestFrozen, ProgramKilled
@@ -25,8 +26,8 @@ class Answer:
     """What the worker of a running guest shows."""
 
     takes_requests: bool
-    clock_offset_s: float
-    """The guest's time minus the host's, at its last request."""
+    clock_offset: Offset
+    """The guest's time minus the host's, at its last report."""
 
     qemu_pid: int
 
@@ -72,16 +73,21 @@ async def undo_in_guests(
 
 
 async def until_applied(
-    lab: LabRecord, vm: str, revision: int, *, start_timeout_s: float = 0.0
+    lab: LabRecord,
+    vm: str,
+    revision: int,
+    *,
+    start_timeout_s: float = 0.0,
+    timeout_s: float = GUEST_TIMEOUT_S,
 ) -> Answer | None:
-    """Wait until a guest has followed that revision of the requests, if it can follow any.
+    """Wait until a guest has followed that revision of the requests, and its clock is right.
 
     Return None if it does not run within `start_timeout_s`. Raises Inconclusive on timeout.
     """
     from lab.deploy.worker_probe import workers  # deferred: slow to import
 
     began_s = boottime()
-    async for _ in Poll(GUEST_TIMEOUT_S, SEARCH_INTERVAL_S):
+    async for _ in Poll(timeout_s, SEARCH_INTERVAL_S):
         probes = workers(lab, vm)
         has_run = False
         try:
@@ -89,13 +95,15 @@ async def until_applied(
                 control = probe.control
                 while probe.runs and not _is_stopped(probe.process.pid):
                     has_run = True
-                    if control.applied_revision >= revision or not control.takes_requests:
+                    has_followed = control.applied_revision >= revision
+                    if (has_followed and not control.is_guest_behind) or not control.takes_requests:
+                        least_s = control.clock_offset_s
                         return Answer(
                             takes_requests=control.takes_requests,
-                            clock_offset_s=control.clock_offset_s,
+                            clock_offset=Offset(least_s, least_s + control.clock_uncertainty_s),
                             qemu_pid=control.tracked_pid,
                         )
-                    if boottime() > began_s + GUEST_TIMEOUT_S:
+                    if boottime() > began_s + timeout_s:
                         break
                     await asyncio.sleep(POLL_INTERVAL_S)
         finally:
@@ -104,9 +112,18 @@ async def until_applied(
         if not has_run and boottime() >= began_s + start_timeout_s:
             return None
     raise Inconclusive(
-        f"the guest of {vm} did not answer within {GUEST_TIMEOUT_S:g} s, and may still follow: see "
+        f"the guest of {vm} did not answer within {timeout_s:g} s, and may still follow: see "
         f"hvlab vm console {vm}"
     )
+
+
+async def is_up_to_date(lab: LabRecord, vm: str, timeout_s: float) -> bool:
+    """Return whether the guest runs, has the faults that are listed, and has set its clock."""
+    revision = current_requests(lab).revision
+    try:
+        return await until_applied(lab, vm, revision, timeout_s=timeout_s) is not None
+    except Inconclusive:
+        return False
 
 
 def _is_stopped(pid: int) -> bool:

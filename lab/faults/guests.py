@@ -84,10 +84,7 @@ class GuestFault(Fault):
 
     async def _require_services(self) -> None:
         """A guest takes a shift as a change, so it must know the state before it."""
-        revision = current_requests(self.lab).revision or change_requests(
-            self.lab, lambda same: same
-        )
-        answer = await self._until_applied(revision)
+        answer = await self._until_applied(current_requests(self.lab).revision)
         if answer is not None and not answer.takes_requests:
             raise LabError(
                 f"an earlier release of hvlab has booted {self.victim}: shut the VM down, and "
@@ -144,7 +141,8 @@ class ShiftClock(GuestFault):
         return ClockShift(self.victim, self._identity, self.offset_s)
 
     async def verify(self) -> str:
-        ahead_s = self._require_answer().clock_offset_s - current_requests(self.lab).clock_offset_s
+        offset_s = self._require_answer().clock_offset.least_s
+        ahead_s = offset_s - current_requests(self.lab).clock_offset_s
         side = "ahead of" if ahead_s > 0 else "behind"
         return f"the guest reported a time that is {abs(ahead_s):.1f} s {side} the lab's"
 

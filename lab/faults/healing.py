@@ -101,5 +101,7 @@ async def _unpause(lab: LabRecord, program: str, left: Sequence[Effect]) -> None
             await operations_for(lab)["resume"](lab, program, False)
     elif pauses[program].agent_only:
         endpoints = [endpoint.process for endpoint in lab.endpoints_of(program)]
+        spared = process_ops.frozen_qemus(lab)
         for member in (*endpoints, *descendants(process, *endpoints)):
-            send_signal(member, signal.SIGCONT)
+            if member.pid not in spared:
+                send_signal(member, signal.SIGCONT)

@@ -84,10 +84,24 @@ def send_signal(
 ) -> tuple[Process, ...]:
     program = find_program(record, target)
     if isinstance(program, NodeRecord):
-        return signal_node(record, target, sig, whole=whole)
+        spared = frozen_qemus(record) if whole and sig is signal.SIGCONT else ()
+        return signal_node(record, target, sig, whole=whole, spared=spared)
     if not send(program.process, sig):
         raise LabError(f"{target} is not running: restart it first")
     return (program.process,)
+
+
+def frozen_qemus(record: LabRecord) -> set[int]:
+    """Return the pids of the QEMUs that their workers have stopped, as for `pause-guest`."""
+    from lab.deploy.worker_probe import all_workers  # deferred: slow to import
+
+    pids = set()
+    for probes in all_workers(record).values():
+        for probe in probes:
+            with probe:
+                if probe.control.is_qemu_stopped:
+                    pids.add(probe.control.tracked_pid)
+    return pids
 
 
 async def unpause(record: LabRecord, target: str, agent_only: bool) -> tuple[Process, ...]:

@@ -72,6 +72,9 @@ _TAKES_REQUESTS = 23
 _APPLIED_REVISION = 24
 _CLOCK_OFFSET = 25
 _FREEZE = 26
+_CLOCK_UNCERTAINTY = 27
+_GUEST_BEHIND = 28
+_QEMU_STOPPED = 29
 _SPAN_LOG = 32
 _SPAN_WORDS = 3
 _SPAN_BEGAN, _SPAN_ENDED, _SPAN_HOLDS = range(_SPAN_WORDS)
@@ -306,6 +309,21 @@ class ControlBlock(_SharedPage):
         return self._words[_APPLIED_REVISION]
 
     @property
+    def is_guest_behind(self) -> bool:
+        """The guest has yet to follow a request of the lab, or to set its clock after a pause."""
+        return bool(self._words[_GUEST_BEHIND])
+
+    @property
+    def is_qemu_stopped(self) -> bool:
+        """The worker has stopped its QEMU by a signal, and will continue it."""
+        return bool(self._words[_QEMU_STOPPED])
+
+    @property
+    def clock_uncertainty_s(self) -> float:
+        """By how much `clock_offset_s` may be too small."""
+        return self._words[_CLOCK_UNCERTAINTY] / 1e6
+
+    @property
     def clock_offset_s(self) -> float:
         return int.from_bytes(self._words[_CLOCK_OFFSET].to_bytes(8), signed=True) / 1e6
 
@@ -379,7 +397,14 @@ class ControlBlock(_SharedPage):
     def set_applied_revision(self, revision: int) -> None:
         self._words[_APPLIED_REVISION] = revision
 
-    def set_clock_offset_s(self, offset_s: float) -> None:
+    def set_guest_behind(self, is_behind: bool) -> None:
+        self._words[_GUEST_BEHIND] = is_behind
+
+    def set_qemu_stopped(self, is_stopped: bool) -> None:
+        self._words[_QEMU_STOPPED] = is_stopped
+
+    def set_clock_offset_s(self, offset_s: float, uncertainty_s: float) -> None:
+        self._words[_CLOCK_UNCERTAINTY] = max(0, round(uncertainty_s * 1e6))
         self._words[_CLOCK_OFFSET] = round(offset_s * 1e6) % 2**64
 
     def begin_pause(self, holds: Hold) -> None:

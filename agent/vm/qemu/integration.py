@@ -1,6 +1,6 @@
 """The host's side of a Linux guest's integration services.
 
-Once a second, `/etc/integration` of the built-in image writes five lines to the start of its RAM:
+Once a second, `/etc/integration` of the built-in image writes six lines to the start of its RAM:
 
 ```text
 hvlab-is1 <tab> beat <tab> addresses <tab> host name <tab> beat <newline>
@@ -8,6 +8,7 @@ ready <tab> 1 once it is ready, else 0 <tab> beat <newline>
 ports <tab> those that listen now <tab> beat <newline>
 state <tab> 1 before a restore <tab> its last request <tab> its time in µs <tab> beat <newline>
 files <tab> thawed, frozen or failed <tab> beat <newline>
+clock <tab> its time in µs, read after all of the above was written <tab> beat <newline>
 ```
 
 A guest is ready once a declared port listens, if it has any, and all that listened before its boot.
@@ -15,6 +16,7 @@ A guest is ready once a declared port listens, if it has any, and all that liste
 A guest that booted before 0.7.0 writes only the first, and agents of that time read only that.
 One of 0.7.0 writes two, and is ready once all of its ports listen. One of 0.8.0 writes three, and
 never takes a port off its list. One of 0.9.0 writes four, and cannot freeze its file systems.
+One that writes no sixth line synchronizes its time by itself, from the real-time clock.
 
 Linux does not use that page, and the firmware overwrites it at each boot. The line is saved and
 migrated with the memory, and needs no device, so the guest's device state does not depend on it.
@@ -37,6 +39,7 @@ _READY_LINE = re.compile(_LINE.pattern + rb"ready\t([01])\t\1\n")
 _PORTS_LINE = re.compile(_READY_LINE.pattern + rb"ports\t((?: \d{1,5})*)\t\1\n")
 _STATE_LINE = re.compile(_PORTS_LINE.pattern + rb"state\t([01])\t([-\d ]*)\t(\d{1,19})\t\1\n")
 _FILES_LINE = re.compile(_STATE_LINE.pattern + rb"files\t(thawed|frozen|failed)\t\1\n")
+_CLOCK_LINE = re.compile(_FILES_LINE.pattern + rb"clock\t(\d{1,19})\t\1\n")
 _SAMPLE_MAX_S = 2.0
 """A longer time between samples is cut to this: the whole node may have stood still."""
 
@@ -103,18 +106,27 @@ class Acknowledgement:
     """The state that the guest's last request asked for; empty if it has had none."""
 
     clock_s: float
+    takes_corrections: bool
 
 
 def read_acknowledgement(lines: bytes) -> Acknowledgement | None:
-    match = _STATE_LINE.match(lines)
-    if match is None:
+    """Return None if the guest has not reported, is just writing, or takes no requests."""
+    complete = _CLOCK_LINE.match(lines)
+    match = complete or _STATE_LINE.match(lines)
+    if match is None or (complete is None and b"\nclock\t" in lines):
         return None
     return Acknowledgement(
         beat=int(match[1]),
         expects_restore=match[6] == b"1",
         applied=match[7].decode(),
-        clock_s=int(match[8]) / 1e6,
+        clock_s=int(match[10 if complete else 8]) / 1e6,
+        takes_corrections=complete is not None,
     )
+
+
+def predates_requests(lines: bytes) -> bool:
+    """Return whether the guest was booted by 0.8.0 or an earlier release."""
+    return bool(_LINE.match(lines)) and b"\nstate\t" not in lines
 
 
 class FileSystems(enum.Enum):

@@ -1,6 +1,7 @@
 """After a reset the guests agree on the time, and no clock moves backwards."""
 
-from lab.commands.guest_resets import Clocks, plan_clocks
+from agent.vm.qemu.time_sync import Offset
+from lab.commands.guest_resets import Clocks, plan_clocks, saved_clocks
 
 SAVED = Clocks(lab_offset_s=-100.0, offsets_s={"a": -100.0, "b": -100.0, "ahead": 500.0})
 RESTORED = {"a": -130.0, "b": -132.0, "ahead": 470.0}
@@ -22,3 +23,9 @@ def test_real_time_also_makes_up_for_earlier_resets():
 
 def test_lab_without_running_guests_keeps_its_time():
     assert plan_clocks(SAVED, {}, has_real_time=False) == (-100, {})
+
+
+def test_only_a_guest_with_a_time_of_its_own_keeps_its_difference():
+    offsets = {"a": Offset(-100.03, -100.02), "ahead": Offset(500.0, 500.01)}
+
+    assert saved_clocks(-100.0, offsets).offsets_s == {"a": -100, "ahead": 500}

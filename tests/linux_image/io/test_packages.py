@@ -30,6 +30,7 @@ DEPENDS = {
     "busybox-static": "",
     "crun": "",
     "dropbear-bin": "virtual | libc6:any (>= 2) | unused",
+    "linuxptp": "",
     "e2fsprogs": "libc6",
     "redis-tools": "libc6,\n libssl3",
     "libc6": "libssl3",

@@ -38,6 +38,7 @@ echo
 head -c 16 /dev/urandom | xxd -p
 echo $EPOCHREALTIME
 """
+CGI_REQUEST = b"GET /cgi-bin/now HTTP/1.0\r\n\r\n"
 BOOT_ID = "cat /proc/sys/kernel/random/boot_id"
 
 DIFFER_AFTER_RESETS = {
@@ -84,29 +85,31 @@ async def ask(address, request):
     return reply.decode().split()
 
 
-async def random_and_time(lab):
-    request = b"GET /cgi-bin/now HTTP/1.0\r\n\r\n"
-    *_, random, now = await ask(await lab.wait_for_port("app", 81), request)
-    return random, float(now)
+async def random_bytes(lab):
+    return (await ask(await lab.wait_for_port("app", 81), CGI_REQUEST))[-2]
 
 
 async def redis_time(lab):
-    reply = await ask(await lab.wait_for_port("plain", 6379), b"TIME\r\nQUIT\r\n")
-    return int(reply[2]) + int(reply[4]) / 1e6
+    """Return the host's time before the request, and the guest's."""
+    address = await lab.wait_for_port("plain", 6379)
+    before = time.time()
+    reply = await ask(address, b"TIME\r\nQUIT\r\n")
+    return before, int(reply[2]) + int(reply[4]) / 1e6
 
 
 async def app_time(lab):
-    return (await random_and_time(lab))[1]
+    address = await lab.wait_for_port("app", 81)
+    before = time.time()
+    return before, float((await ask(address, CGI_REQUEST))[-1])
 
 
 async def offset_range(lab, read_time):
     """Return the least and the most by which a guest's clock can be ahead of the host's."""
-    before = time.time()
-    guest_time = await read_time(lab)
+    before, guest_time = await read_time(lab)
     return guest_time - time.time(), guest_time - before
 
 
-def assert_moved(before, after, by_s, tolerance_s=1.0):
+def assert_moved(before, after, by_s, tolerance_s=0.1):
     assert after[0] - before[1] - tolerance_s <= by_s <= after[1] - before[0] + tolerance_s
 
 
@@ -118,7 +121,7 @@ def earlier():
 
 @pytest.mark.parametrize("number", [1, 2])
 async def test_nothing_is_left_of_the_test_before(lab, earlier, number):
-    random, _ = await random_and_time(lab)
+    random = await random_bytes(lab)
     rows = await lab.run("vm", "list")
     seen = {
         (row["name"], key): row[key] for row in rows for key in row.keys() - DIFFER_AFTER_RESETS
@@ -148,16 +151,16 @@ async def is_printed(lab, text):
 async def test_time_goes_on_from_the_checkpoint_also_through_boots(lab):
     first = await offset_range(lab, redis_time)
     assert first[1] < -2  # the tests before have taken longer
-    assert_moved(first, await offset_range(lab, app_time), 0, tolerance_s=2)
+    assert_moved(first, await offset_range(lab, app_time), 0)
 
     await lab.run("vm", "stop", "app")
     await lab.run("vm", "start", "app")
-    assert_moved(first, await offset_range(lab, app_time), 0, tolerance_s=2)
+    assert_moved(first, await offset_range(lab, app_time), 0)
     assert_moved(first, await offset_range(lab, redis_time), 0)
 
     await lab.ssh("plain", "(sleep 1; reboot -f) >/dev/null 2>&1 &")
     await lab.expect(lambda now: not now.vms["plain"].ready, within_s=120)
-    assert_moved(first, await offset_range(lab, redis_time), 0, tolerance_s=2)
+    assert_moved(first, await offset_range(lab, redis_time), 0)
 
 
 @pytest.mark.parametrize(("offset", "offset_s"), [("90s", 90), ("-2h", -7200)])
@@ -170,6 +173,48 @@ async def test_shifted_clock_stays_so_until_it_is_healed(lab, offset, offset_s):
         assert_moved(first, await offset_range(lab, redis_time), offset_s)
 
     assert_moved(first, await offset_range(lab, redis_time), 0)
+
+
+async def assert_silent(lab, vm, port):
+    """This also lets a second pass."""
+    with pytest.raises(NotSeen):
+        await lab.wait_for_port(vm, port, within_s=1)
+
+
+@pytest.mark.parametrize(("stop", "go_on"), [("pause", "resume"), ("save", "start")])
+async def test_heal_reaches_a_guest_that_did_not_run(lab, stop, go_on):
+    first = await offset_range(lab, app_time)
+    await lab.fault("shift-clock", "app", offset="1h")
+    await lab.fault("kill-program", "app")
+    await lab.run("vm", stop, "app")
+    await assert_silent(lab, "app", 81)
+
+    await lab.run("fault", "heal", "--all")
+    await lab.run("vm", go_on, "app")
+
+    assert_moved(first, await offset_range(lab, app_time), 0)
+
+
+async def test_faults_outlast_pauses_and_saves(lab):
+    first = await offset_range(lab, redis_time)
+    await lab.fault("shift-clock", "plain", offset="-1h")
+    address = await lab.wait_for_port("plain", 6379)
+    reader, writer = await asyncio.open_connection(*address)
+
+    async with await lab.fault("pause-guest", "plain"):
+        writer.write(b"PING\r\n")
+        reply = asyncio.create_task(reader.readline())
+        await lab.run("fault", "pause", "node2")
+        await lab.run("fault", "resume", "node2")
+        for command in ("pause", "resume", "save", "start"):
+            await lab.run("vm", command, "plain")
+        await lab.migrate("plain")
+        await assert_silent(lab, "plain", 6379)
+        assert not reply.done()
+
+    assert await asyncio.wait_for(reply, 120) == b"+PONG\r\n"
+    writer.close()
+    assert_moved(first, await offset_range(lab, redis_time), -3600)
 
 
 async def test_killed_program_stays_dead_and_keeps_its_page_cache(lab):
@@ -206,7 +251,7 @@ async def test_boot_keeps_the_faults_and_a_synced_write_to_a_file(lab):
         await lab.ssh("app", "until [ -e /run/held ]; do sleep 0.2; done")
         assert "the program starts" not in await lab.output("app")
 
-    assert_moved(first, await offset_range(lab, app_time), -3600, tolerance_s=2)
+    assert_moved(first, await offset_range(lab, app_time), -3600)
     assert (await lab.exec("app", "/busybox cat /app.conf")).stdout == "changed\n"
     stack = ["/busybox", "grep", "stack", "/proc/self/maps"]
     assert (await lab.exec("app", stack)).stdout != (await lab.exec("app", stack)).stdout
@@ -257,5 +302,5 @@ async def test_real_time_is_set_before_the_test_begins(lab):
 
     await lab.reset_between_tests(real_time=True)
 
-    assert_moved((0, 0), await offset_range(lab, redis_time), 0, tolerance_s=2)
-    assert_moved((0, 0), await offset_range(lab, app_time), 0, tolerance_s=2)
+    assert_moved((0, 0), await offset_range(lab, redis_time), 0)
+    assert_moved((0, 0), await offset_range(lab, app_time), 0)

@@ -1,6 +1,7 @@
 """A real Linux guest: pause, shutdown, heartbeat and data exchange. The tests share one VM."""
 
 import asyncio
+import time
 from ipaddress import ip_interface
 
 import pytest
@@ -93,6 +94,18 @@ def test_clock_catches_up_only_with_time_synchronization(lab):
     lab.data("vm", "set", "web", "--time-sync-service", "on")
 
     lab.ssh("while [ $(date +%Y) = 2020 ]; do usleep 200000; done")
+
+
+def test_fault_of_a_saved_guest_ends_with_the_lab(lab):
+    lab.data("fault", "shift-clock", "web", "--offset", "1d")
+    lab.data("vm", "save", "web")
+    lab.data("down", "--keep", apart=True)
+    lab.api = lab.data("up", str(lab.topology), apart=True)["api"]
+
+    lab.data("vm", "start", "web")
+
+    assert lab.data("fault", "list")["faults"] == []
+    lab.ssh(f"while [ $(date +%s) -gt {int(time.time()) + 3600} ]; do usleep 200000; done")
 
 
 def test_shutdown_ends_programs_and_unmounts_disk(lab):

@@ -7,7 +7,7 @@ import re
 import signal
 import socket
 import subprocess
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
@@ -69,10 +69,12 @@ class QemuProcess:
         *,
         is_incoming: bool,
         is_tracked: bool,
+        note_frozen: Callable[[bool], None],
     ) -> None:
         """Start QEMU with its guest stopped. Raises ClusterError or OSError.
 
         `is_tracked`: the kernel is to track QEMU's writes, for which QEMU gets a `uffd`.
+        `note_frozen` hears of a freeze after it has begun, and of its end beforehand.
         """
         assert spec.guest is not None, "not a Linux guest"
         program = find_qemu()
@@ -82,6 +84,7 @@ class QemuProcess:
         self._memory_fd, self._kernel = memory_fd, kernel
         self._output_fd = memfd_create("qemu-output")
         self._is_frozen = False
+        self._note_frozen = note_frozen
         ours, theirs = socket.socketpair()
         with contextlib.ExitStack() as inherited:
             inherited.enter_context(theirs)
@@ -149,9 +152,13 @@ class QemuProcess:
 
     def set_frozen(self, is_frozen: bool) -> None:
         """Stop or continue the whole process by a signal. The guest's clocks keep running."""
-        if is_frozen != self._is_frozen:
-            self._is_frozen = is_frozen
-            self._process.send_signal(signal.SIGSTOP if is_frozen else signal.SIGCONT)
+        if is_frozen:  # also again, in case the end of a node's pause has overtaken the note
+            self._process.send_signal(signal.SIGSTOP)
+            self._note_frozen(True)
+        elif self._is_frozen:
+            self._note_frozen(False)
+            self._process.send_signal(signal.SIGCONT)
+        self._is_frozen = is_frozen
 
     def describe_exit(self) -> str:
         """Wait for a QEMU that has closed its monitor, and return how it ended and why."""

@@ -1,6 +1,7 @@
-"""The worker's side of the built-in guest's services: its readiness, and the lab's requests."""
+"""The worker's side of the built-in guest's services: readiness, time and the lab's requests."""
 
 import contextlib
+import math
 import os
 import time
 from collections.abc import Callable
@@ -9,7 +10,10 @@ from pathlib import Path
 from agent.vm.io.control_block import Readiness
 from agent.vm.qemu.integration import (
     LINE_BYTES_MAX,
+    Acknowledgement,
     flags_command,
+    has_reported,
+    predates_requests,
     read_acknowledgement,
     read_ports,
     read_readiness,
@@ -20,6 +24,7 @@ from agent.vm.qemu.io.listened_ports import ListenedPorts
 from agent.vm.qemu.io.monitor import Monitor, Request
 from agent.vm.qemu.io.request_file import read_requests
 from agent.vm.qemu.requests import NO_REQUEST, REQUEST_AT, LabRequests, request_line
+from agent.vm.qemu.time_sync import Correction, TimeSync
 from protocol.names import VmName, VmSpec
 from protocol.vm_switch import vm_identity
 
@@ -57,9 +62,7 @@ class GuestServices(Device):
         self._read_requests()
         self._read_s = 0.0
         self._is_pending = False
-        self._is_waiting = False
-        """The guest has yet to confirm a request or a flag, so its report is read often."""
-
+        self._time_sync = TimeSync()
         self._flags = ""
         self._flags_s = 0.0
         self._flags_request = Request("", is_answered=True)
@@ -68,6 +71,9 @@ class GuestServices(Device):
     def arguments(self) -> list[str]:
         """A guest that is not booted here gets the real-time clock from its device state."""
         offset_s = self._requests.clock_offset_of(self._identity)
+        if self._syncs_time and self._has_services:
+            # Linux adds half a second to it. Start behind, so that the first step is forwards.
+            offset_s = math.floor(offset_s) - 1
         if not offset_s or not self._context.config.boot:
             return []
         base = time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(int(time.time()) + round(offset_s)))
@@ -84,6 +90,12 @@ class GuestServices(Device):
         self._syncs_time = spec.syncs_time
         return True
 
+    def resume(self) -> None:
+        """The guest's clock has stood still, and the lab may have changed its requests."""
+        self._time_sync = TimeSync()
+        self._control.set_guest_behind(self._has_services)
+        self._read_requests()
+
     @property
     def is_frozen(self) -> bool:
         return self._requests.of(self._identity).is_frozen
@@ -96,13 +108,22 @@ class GuestServices(Device):
             self._read_s = now_s
             self._read_requests()
         if self.is_frozen or not self._has_services:
+            self._control.set_guest_behind(False)
             self._control.set_applied_revision(self._requests.revision)
-        elif is_due or self._is_waiting or self._control.readiness is not Readiness.READY:
-            lines = os.pread(self._context.shared.memory.fd, LINE_BYTES_MAX, 0)
+            return
+        began_s = time.time()
+        lines = os.pread(self._context.shared.memory.fd, LINE_BYTES_MAX, 0)
+        ended_s = time.time()
+        if is_due or self._control.readiness is not Readiness.READY:
             self._note_readiness(lines, now_ns, ran_s)
-            if self._requests.revision:
-                self._pass_on_request(lines, write_ram)
-            self._send_flags(now_s)
+        if answer := read_acknowledgement(lines):
+            self._time_sync.note_report(
+                answer.beat, answer.clock_s, began_s=began_s, ended_s=ended_s
+            )
+            self._answer(answer, write_ram, now_s)
+        else:
+            self._note_silence(lines)
+        self._send_flags(now_s)
 
     def _read_requests(self) -> None:
         if self._folder is not None:
@@ -116,30 +137,56 @@ class GuestServices(Device):
         if self._ports is not None and (is_ready or ran_s >= BOOT_MAX_S):
             self._ports.update(read_ports(lines) or ())
 
-    def _pass_on_request(self, lines: bytes, write_ram: WriteRam) -> None:
-        wanted = self._requests.state_of(self._identity)
-        answer = read_acknowledgement(lines)
-        if answer is None:  # it boots, its first page has yet to arrive, or it is of 0.8.0 or older
-            is_older = read_readiness(lines) is not False
-            self._control.set_takes_requests(not is_older)
-            self._is_pending = not is_older
-            return
-        self._control.set_takes_requests(True)
+    def _note_silence(self, lines: bytes) -> None:
+        if predates_requests(lines):
+            self._control.set_takes_requests(False)
+            self._is_pending = False
+        elif not has_reported(lines):  # it boots, or its first page has yet to arrive
+            self._time_sync = TimeSync()
+            self._control.set_takes_requests(True)
+            self._control.set_guest_behind(True)
+            self._is_pending = True
+
+    def _answer(self, answer: Acknowledgement, write_ram: WriteRam, now_s: float) -> None:
+        requests = self._requests
+        offset = self._time_sync.offset
+        wanted = requests.state_of(self._identity)
+        is_synchronized = self._syncs_time and answer.takes_corrections
+        is_in_reset = requests.holds_clocks or answer.expects_restore
+        correction = None
+        if is_synchronized and not is_in_reset:
+            correction = self._time_sync.correct(
+                requests.clock_offset_of(self._identity)
+                - requests.pending_shift_s(self._identity, answer.applied),
+                now_s,
+                has_just_booted=not answer.applied,
+            )
+        # A restored guest forgets its last request by itself.
+        is_restored = answer.expects_restore and not requests.expects_restore
         was_pending = self._is_pending
-        self._is_pending = answer.applied != wanted
-        if self._is_pending:
-            offset_s = self._requests.clock_offset_of(self._identity)
+        has_news = answer.applied != wanted or correction is not None or offset is None
+        self._is_pending = has_news and not is_restored
+        # The request waits for a new report, so that a heal and its correction are one step.
+        if self._is_pending and offset is not None:
+            offset_s = requests.clock_offset_of(self._identity)
             lab_time_s = time.time() + offset_s if self._syncs_time else 0
-            write_ram(REQUEST_AT, request_line(answer.beat, wanted, lab_time_s))
-        elif was_pending:
+            line = request_line(answer.beat, wanted, lab_time_s, correction or Correction())
+            write_ram(REQUEST_AT, line)
+        elif was_pending or offset is None:
             write_ram(REQUEST_AT, NO_REQUEST)
-        if self._is_pending or answer.expects_restore != self._requests.expects_restore:
-            self._is_waiting = True
-            return
-        if self._is_waiting:  # so the report is new
-            self._is_waiting = False
-            self._control.set_clock_offset_s(answer.clock_s - time.time())
-        self._control.set_applied_revision(self._requests.revision)
+
+        is_behind = (
+            offset is None
+            or answer.applied != wanted
+            or answer.expects_restore != requests.expects_restore
+            or (correction is not None and not self._time_sync.is_checked)
+        )
+        if offset is not None:
+            self._control.set_clock_offset_s(offset.least_s, offset.most_s - offset.least_s)
+        self._control.set_takes_requests(True)
+        self._control.set_guest_behind(is_behind)
+        if not is_behind:
+            self._control.set_applied_revision(requests.revision)
 
     def _send_flags(self, now_s: float) -> None:
         expects_restore = self._requests.expects_restore

@@ -98,6 +98,7 @@ class QemuWorker:
             self._devices,
             is_incoming=not config.boot,
             is_tracked=config.tracker == KERNEL,
+            note_frozen=self._control.set_qemu_stopped,
         )
         self._monitor = self._qemu.monitor
         for device in self._devices:
@@ -266,11 +267,11 @@ class QemuWorker:
 
     def _begin_stop(self) -> None:
         """Let QEMU read its pending input, then tell it to stop the guest."""
-        if self._context.has_lease():
-            self._qemu.set_frozen(False)
         deadline_s = boottime() + _QUIESCE_MAX_S
         while True:
             are_quiet = [device.quiesce() for device in self._devices]
+            if self._context.has_lease():  # only now, or a frozen guest would answer its input
+                self._qemu.set_frozen(False)
             if all(are_quiet) or boottime() >= deadline_s or not self._context.has_lease():
                 break
             time.sleep(_QUIESCE_POLL_S)
