@@ -1,5 +1,6 @@
 """The TCP ports of a Linux guest, and the ports at which its clients reach them."""
 
+import enum
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from ipaddress import IPv4Address
@@ -7,9 +8,25 @@ from ipaddress import IPv4Address
 SERVICES = {"ssh": 22, "http": 80, "redis": 6379}
 """The built-in guest's servers."""
 
+SERVICE_WORKLOAD_PORTS = {"echo": 7, "http": 80, "redis": 6379}
+"""The servers of a synthetic guest with the workload `service`."""
+
 PORTS_MAX = 64
 _SPARE_PORTS = range(20000, 30000)
-"""Below the ports that Linux gives to outgoing connections."""
+_STANDBY_PORTS = range(30000, 32768)
+"""Both are below the ports that Linux gives to outgoing connections."""
+
+
+class Holder(enum.Enum):
+    """Who listens on a port of a VM's address in 127/8."""
+
+    NOBODY = enum.auto()
+    VM = enum.auto()
+    HOST = enum.auto()
+    """A server of the machine, which listens on all addresses."""
+
+
+FindHolder = Callable[[str, int], Holder]
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,6 +72,9 @@ def all_forwards(declared: Iterable[Forward], *, has_program: bool) -> dict[str,
 
 
 BUILT_IN_FORWARDS = tuple(all_forwards((), has_program=False).values())
+SERVICE_WORKLOAD_FORWARDS = {
+    name: Forward(port, client_port(port)) for name, port in SERVICE_WORKLOAD_PORTS.items()
+}
 
 
 def assign_forwards(
@@ -73,6 +93,30 @@ def assign_forwards(
     return tuple(assigned)
 
 
+def avoid_host_ports(
+    address: str, forwards: Iterable[Forward], find_holder: FindHolder
+) -> tuple[Forward, ...]:
+    """Return the forwards in order, with a standby port for each one that the host has now.
+
+    The host may start a server at any time after the VM's creation. So whoever opens the ports and
+    whoever reports them both call this. A standby port stays in use while the VM holds it, also if
+    the host's server has ended.
+    """
+    forwards = tuple(forwards)
+    stored = sorted(forward.client for forward in forwards)
+    placed = []
+    for forward in forwards:
+        # No two forwards share a candidate, so each choice is independent of the others.
+        candidates = _STANDBY_PORTS[stored.index(forward.client) :: len(stored)]
+        holders = ((port, find_holder(address, port)) for port in candidates if port not in stored)
+        standby, holder = next(
+            (pair for pair in holders if pair[1] is not Holder.HOST), (forward.client, Holder.HOST)
+        )
+        is_moved = holder is Holder.VM or find_holder(address, forward.client) is Holder.HOST
+        placed.append(Forward(forward.guest, standby) if is_moved else forward)
+    return tuple(placed)
+
+
 def endpoints(address: str, forwards: Mapping[str, Forward]) -> dict[str, str]:
     """Return the ADDRESS:PORT at which clients reach each port of the VM at `address`."""
     is_forwarded = IPv4Address(address).is_loopback
@@ -84,7 +128,8 @@ def endpoints(address: str, forwards: Mapping[str, Forward]) -> dict[str, str]:
 
 def by_guest_port(named: Mapping[str, str]) -> dict[int, int]:
     """Return the clients' port for each port of the guest, from the result of `endpoints`."""
+    numbers = SERVICES | SERVICE_WORKLOAD_PORTS
     return {
-        SERVICES.get(name) or int(name): int(endpoint.rpartition(":")[2])
+        numbers.get(name) or int(name): int(endpoint.rpartition(":")[2])
         for name, endpoint in named.items()
     }

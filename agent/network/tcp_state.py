@@ -8,6 +8,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
 from protocol.errors import ClusterError
+from protocol.guest_ports import SERVICE_WORKLOAD_PORTS
 
 _HEAD = struct.Struct("<HH4sHIIHBBBI20sIII")
 _COUNTS = struct.Struct("<II")
@@ -15,8 +16,10 @@ QUEUE_BYTES_MAX = 1 << 20
 CONNECTION_SLOTS = 1024
 """Maximum number of connections per VM."""
 
-ECHO_PORT, HTTP_PORT, REDIS_PORT = 7, 80, 6379
-PORTS = (ECHO_PORT, HTTP_PORT, REDIS_PORT)
+ECHO_PORT = SERVICE_WORKLOAD_PORTS["echo"]
+HTTP_PORT = SERVICE_WORKLOAD_PORTS["http"]
+REDIS_PORT = SERVICE_WORKLOAD_PORTS["redis"]
+PORTS = tuple(SERVICE_WORKLOAD_PORTS.values())
 """The ports on which a VM serves clients."""
 
 

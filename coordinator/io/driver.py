@@ -53,6 +53,7 @@ from protocol.errors import PeerUnreachable, ProtocolError, StoreError, StoreInd
 from protocol.io.clock import WallClockWatch, boottime
 from protocol.io.link import Link
 from protocol.io.outbox import Outbox
+from protocol.io.port_holders import find_holder
 from protocol.io.realtime import ProcessBoost
 from protocol.messages import FromAgent, Message, ToAgent
 from protocol.names import AttemptId
@@ -160,6 +161,7 @@ class Driver:
         """
         if self._snapshot is None:
             self._snapshot = self.core.snapshot(lazy=True)
+            self._snapshot.find_holder = find_holder
         return self._snapshot
 
     async def run(self) -> None:

@@ -29,6 +29,7 @@ from protocol.api.attempts import Attempt
 from protocol.api.groups import Group, Resource
 from protocol.api.nodes import Node, NodeFacts, NodeInStatus, NodeLine
 from protocol.api.vms import Vm
+from protocol.guest_ports import FindHolder
 from protocol.names import AttemptId, NodeName, VmName
 
 VALIDATION_ABANDONED = "The coordinator that ran this validation lost leadership: run it again."
@@ -76,6 +77,8 @@ class StatusSnapshot:
         self.leads = phase is Phase.LEADING
         self.is_in_switchover = is_in_switchover
         self._phase, self._table, self._following = phase, table, following
+        self.find_holder: FindHolder | None = None
+        """A driver sets it, so that no VM's endpoint is a port of a server of this machine."""
 
     def evaluate(self) -> Self:
         """Build `EVALUATED_PARTS` now, so that they can be read after later events."""
@@ -283,12 +286,12 @@ class StatusSnapshot:
 
     def vm_of(self, row: VmRow) -> Vm:
         """Return the same as `vm`, for a row that need not be stored."""
-        return vm_data(self.state, row, stored_fields(self.state, row))
+        return vm_data(self.state, row, stored_fields(self.state, row), self.find_holder)
 
     def listed_vm(self, row: VmRow) -> Vm:
         """Return the same as `vm`, from the table's cache of rendered rows."""
         stored = self.table.rendered(row, partial(stored_fields, self.state))
-        return vm_data(self.state, row, stored)
+        return vm_data(self.state, row, stored, self.find_holder)
 
     @cached_property
     def vms(self) -> tuple[Vm, ...]:

@@ -21,7 +21,7 @@ from coordinator.vms.groups import configuration_state, vm_state
 from protocol.api.fields import typed_settings
 from protocol.api.settings import VmSettings
 from protocol.api.vms import StoredVm, Vm, VmDisk, VmDrive
-from protocol.guest_ports import endpoints
+from protocol.guest_ports import SERVICE_WORKLOAD_FORWARDS, FindHolder, avoid_host_ports, endpoints
 from protocol.messages.power import NO_CONTACT, GuestHeartbeat, GuestReport
 from protocol.names import Hold, ResourceState
 from protocol.vm_files import local_node
@@ -68,7 +68,9 @@ def vm_activity(state: CoreState, row: VmRow) -> VmActivity:
     )
 
 
-def vm_data(state: CoreState, row: VmRow, stored: StoredVm) -> Vm:
+def vm_data(
+    state: CoreState, row: VmRow, stored: StoredVm, find_holder: FindHolder | None = None
+) -> Vm:
     """Return all fields of a VM. `stored` is the result of `stored_fields`."""
     now = vm_activity(state, row)
     power_state = _power_state(state, row, now)
@@ -88,6 +90,7 @@ def vm_data(state: CoreState, row: VmRow, stored: StoredVm) -> Vm:
         "steps": now.steps,
         "dirty_bytes_per_s": now.dirty_bytes_per_s,
         **stored,
+        "ports": _moved_ports(row, stored, find_holder) or stored["ports"],
         "power_state": power_state,
         "ready": _readiness(state, row, now.state),
         "listening": _listening(state, row, now),
@@ -196,6 +199,16 @@ def _readiness(state: CoreState, row: VmRow, shown: ResourceState) -> bool | Non
     if state.agents.by_incarnation(row.owner, row.owner_incarnation) is None:
         return None  # its node may have died a moment ago
     return True if row.spec.guest is None else row.is_ready
+
+
+def _moved_ports(row: VmRow, stored: StoredVm, find_holder: FindHolder | None) -> dict[str, str]:
+    """Return all of a VM's endpoints, if a server of the host has displaced one."""
+    if find_holder is None or not stored["proxied"]:
+        return {}
+    usual = row.spec.forwards if row.spec.guest else SERVICE_WORKLOAD_FORWARDS
+    placed = avoid_host_ports(row.spec.address, usual.values(), find_holder)
+    by_name = dict(zip(usual, placed, strict=True))
+    return {} if by_name == usual else endpoints(row.spec.address, by_name)
 
 
 def _listening(state: CoreState, row: VmRow, now: VmActivity) -> list[str]:

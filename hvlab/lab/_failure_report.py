@@ -77,7 +77,8 @@ async def _consoles(lab: Lifetime) -> dict[str, list[str]]:
         rows = await asyncio.wait_for(lab.connection.api.get("/vms"), EVENTS_TIMEOUT_S)
     except (LabError, TimeoutError):
         return {}  # the time line says that the API is down
-    addresses = {row["name"]: row["address"] for row in rows if row.get("ports")}
+    guests = [row for row in rows if row.get("ports") and row["guest"] == "linux"]
+    addresses = {row["name"]: row["address"] for row in guests}
     if not addresses:
         return {}
     try:

@@ -175,10 +175,9 @@ def _open_clients(protocol: Protocol, access: VmAccess, count: int) -> "Sequence
     from lab.net.clients.clients import open_tcp_clients
     from lab.net.clients.datagrams import open_udp_clients
     from lab.net.clients.dialects import LINES, WEB
-    from protocol.guest_ports import client_port
 
     dialect = WEB if protocol is Protocol.HTTP else LINES
-    port = client_port(dialect.port) if access.is_proxied else dialect.port
+    port = access.port(dialect.port)
     if protocol is Protocol.UDP:
         return open_udp_clients(access.address, count, port)
     return open_tcp_clients(access.address, count, port, dialect, reconnect=True)

@@ -12,7 +12,6 @@ from console.live.client_gaps import Sample
 from lab.common.errors import LabError
 from lab.net.clients.access import find_access
 from lab.process.home import LabRecord
-from protocol.guest_ports import client_port
 from protocol.io.packages import child_environment
 
 
@@ -25,7 +24,7 @@ async def run_client(
         port = REDIS_PORT if access.is_linux else ECHO_PORT
         process = await asyncio.create_subprocess_exec(
             *(sys.executable, "-m", "lab.net.clients.probe", access.address),
-            *(str(client_port(port) if access.is_proxied else port), access.host),
+            *(str(access.port(port)), access.host),
             stdin=asyncio.subprocess.DEVNULL,
             stdout=asyncio.subprocess.PIPE,
             env=child_environment(),

@@ -63,7 +63,7 @@ class VmProxy:
         if not self._address:
             await self.look_up()
         try:
-            sock = await asyncio.to_thread(self._connect_blocking, port)
+            sock = await self._connect_socket(port)
         except OSError as error:
             problem = f"cannot reach port {port} of {self._vm}: {error.strerror or error}"
             if problem != self._logged_problem:
@@ -74,15 +74,17 @@ class VmProxy:
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         return await asyncio.open_connection(sock=sock)
 
-    def _connect_blocking(self, port: int) -> socket.socket:
+    async def _connect_socket(self, port: int) -> socket.socket:
         address = self._address
         if not address:
             raise OSError("no Linux guest or VM with the workload service has this name")
         if self.client_ports and port not in self.client_ports:
             raise OSError("the VM has not declared it")
         with contextlib.ExitStack() as opened:
-            sock = opened.enter_context(new_socket(self._folder))
-            sock.connect((address, self.client_ports.get(port, client_port(port))))
+            sock = opened.enter_context(await asyncio.to_thread(new_socket, self._folder))
+            sock.setblocking(False)  # an isolated VM does not answer
+            endpoint = (address, self.client_ports.get(port, client_port(port)))
+            await asyncio.get_running_loop().sock_connect(sock, endpoint)
             opened.pop_all()
         return sock
 

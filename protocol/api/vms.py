@@ -137,7 +137,8 @@ class StoredVm(VmSettings):
     proxied: Annotated[bool, "clients' TCP connections terminate at the lab's relay"]
     ports: Annotated[
         dict[str, str],
-        "ADDRESS:PORT of a Linux guest's ssh, http and redis, and of each declared port by number",
+        "ADDRESS:PORT of a Linux guest's ssh, http and redis, and of each declared port by number. "
+        "A `service` VM has echo, http and redis here only if the host uses one of their ports.",
     ]
     shared_storage: Annotated[bool, "the VM's files are available to other nodes"]
     fill: str

@@ -3,8 +3,12 @@
 import pytest
 
 from protocol.guest_ports import (
+    BUILT_IN_FORWARDS,
+    Forward,
+    Holder,
     all_forwards,
     assign_forwards,
+    avoid_host_ports,
     by_guest_port,
     endpoints,
     parse_ports,
@@ -26,6 +30,28 @@ def test_no_two_ports_share_a_client_port():
 
 def test_port_of_the_hosts_own_server_is_avoided():
     assert reached([5432], of_host=[5432])[5432] == 20000
+
+
+def placed(forwards, *, of_host=(), of_vm=()):
+    holders = dict.fromkeys(of_host, Holder.HOST) | dict.fromkeys(of_vm, Holder.VM)
+    moved = avoid_host_ports(
+        "127.9.1.9", forwards, lambda _, port: holders.get(port, Holder.NOBODY)
+    )
+    return {forward.guest: forward.client for forward in moved}
+
+
+def test_port_that_the_host_has_taken_since_the_creation_gets_a_standby():
+    assert placed(BUILT_IN_FORWARDS, of_host=[8080]) == {22: 8022, 80: 30002, 6379: 6379}
+
+
+def test_standby_is_no_port_of_the_host_or_of_the_vm():
+    forwards = [Forward(6379, 6379), Forward(30000, 30000)]
+
+    assert placed(forwards, of_host=[6379, 30002]) == {6379: 30004, 30000: 30000}
+
+
+def test_standby_stays_while_the_vm_holds_it():
+    assert placed(BUILT_IN_FORWARDS, of_vm=[8022, 30002, 6379])[80] == 30002
 
 
 def test_ports_are_unchanged_on_a_real_network():

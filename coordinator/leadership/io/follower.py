@@ -20,6 +20,7 @@ from protocol.errors import PeerUnreachable, ProtocolError, StoreError, StoreInd
 from protocol.io import timeouts
 from protocol.io.clock import WallClockWatch
 from protocol.io.link import Link
+from protocol.io.port_holders import find_holder
 from protocol.messages import HelloRejected
 
 RETRY_INTERVAL_S = 0.5
@@ -90,7 +91,9 @@ class Follower:
     def snapshot(self) -> StatusSnapshot:
         if step_s := self._wall_clock.take_step_s():
             self._core.step_wall_clock(step_s)
-        return self._core.snapshot(self._clock())
+        snapshot = self._core.snapshot(self._clock())
+        snapshot.find_holder = find_holder
+        return snapshot
 
     async def ask(self, request: Request) -> Response:
         return self._core.refusal()

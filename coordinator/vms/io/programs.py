@@ -1,9 +1,7 @@
 """Turns a VM's container image, files and ports into parts of its specification."""
 
 import contextlib
-import errno
 import json
-import socket
 from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
@@ -15,13 +13,12 @@ from protocol.container_image import DESCRIPTION_FILE, DISK_FILE, ContainerImage
 from protocol.errors import Refused
 from protocol.guest_ports import Forward, assign_forwards, parse_ports
 from protocol.io.disk_image import inspect_image
+from protocol.io.port_holders import is_held_by_host
 from protocol.names import VmSpec
 from protocol.program_files import ProgramFile
 from protocol.records import from_plain
 from protocol.schema import STRING_CHARS_MAX
 from protocol.units import exact_size
-
-_UNUSED_LOOPBACK_ADDRESS = "127.255.255.254"
 
 
 def apply_container_image(body: CreateBody, folder: str) -> tuple[CreateBody, ContainerImage]:
@@ -95,15 +92,8 @@ def _read_description(folder: str) -> ContainerImage:
 
 
 def forwards_of(body: CreateBody) -> tuple[Forward, ...]:
-    return assign_forwards(body.ports or (), _is_free, has_program=bool(body.container_image))
-
-
-def _is_free(port: int) -> bool:
-    """A server that listens on all addresses, such as the user's own database, has the VM's too."""
-    with socket.socket() as sock:
-        sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        try:
-            sock.bind((_UNUSED_LOOPBACK_ADDRESS, port))
-        except OSError as error:
-            return error.errno != errno.EADDRINUSE
-    return True
+    return assign_forwards(
+        body.ports or (),
+        lambda port: not is_held_by_host(port),
+        has_program=bool(body.container_image),
+    )

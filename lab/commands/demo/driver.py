@@ -22,7 +22,6 @@ from lab.net.clients.dialects import LINES
 from lab.net.clients.ssh import BOOT_TIMEOUT_S
 from protocol.api.attempts import Attempt
 from protocol.api.vms import Vm
-from protocol.guest_ports import client_port
 from protocol.io import timeouts
 
 PollCallback = Callable[[Sequence[Attempt]], Awaitable[None]]
@@ -93,7 +92,7 @@ class DemoDriver(Cluster):
     async def clients(self, vm: str, count: int) -> AsyncIterator[asyncio.Task[LoadResult]]:
         """Run TCP clients of `vm` during the block. The task has their result afterwards."""
         access = await find_access(self.lab, self.lab.api, vm)
-        port, stop = client_port(LINES.port), threading.Event()
+        port, stop = access.port(LINES.port), threading.Event()
         try:
             clients = await asyncio.to_thread(open_tcp_clients, access.address, count, port)
         except OSError as error:

@@ -1,5 +1,6 @@
 """Finds a VM's address and the network namespace from which clients can reach it."""
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 from ipaddress import ip_address, ip_network
 from typing import Any
@@ -7,6 +8,7 @@ from typing import Any
 from cli.io.client import Client as Api
 from lab.common.errors import LabError
 from lab.process.home import LabRecord
+from protocol.guest_ports import by_guest_port, client_port
 
 Data = dict[str, Any]
 
@@ -18,7 +20,13 @@ class VmAccess:
     address: str
     host: str
     is_proxied: bool
-    is_linux: bool = False
+    is_linux: bool
+    listed_ports: Mapping[int, int]
+
+    def port(self, guest_port: int) -> int:
+        """Return the port at which clients reach a port of the guest."""
+        usual = client_port(guest_port) if self.is_proxied else guest_port
+        return self.listed_ports.get(guest_port, usual)
 
 
 async def find_access(record: LabRecord, url: str, vm: str, cluster: str = "") -> VmAccess:
@@ -29,7 +37,8 @@ async def find_access(record: LabRecord, url: str, vm: str, cluster: str = "") -
     if not address:
         raise LabError(f"VM {vm!r} does not serve clients: create a VM with --workload service")
     host = "" if row["proxied"] else _client_namespace(record, await api.get("/networks"), address)
-    return VmAccess(address, host, row["proxied"], row.get("guest") == "linux")
+    ports = by_guest_port(row.get("ports", {}))
+    return VmAccess(address, host, row["proxied"], row.get("guest") == "linux", ports)
 
 
 def _client_namespace(record: LabRecord, networks: list[Data], address: str) -> str:

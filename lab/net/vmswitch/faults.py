@@ -122,6 +122,13 @@ class FrameFaults:
         self.advance(now)
         self._forward(transit, now)
 
+    def drops_all(self, transit: Transit) -> bool:
+        """Return whether no frame like this one can arrive."""
+        return any(
+            not rule.cut.slowdown and rule.cut.share >= 1 and rule.matches(transit)
+            for rule in self._rules.values()
+        )
+
     def due_s(self) -> float | None:
         """Return when `advance` has something to do."""
         return min(self._due_by_link().values(), default=None)

@@ -22,7 +22,6 @@ from lab.net.clients.dialects import LINES
 from lab.net.clients.response_times import ResponseTimes
 from lab.process.namespaces import run_in_namespace
 from lab.verify.checker.disruptions import Disruption
-from protocol.guest_ports import client_port
 from protocol.io.thread_pool import ThreadPool
 
 VMS_MAX = 1000
@@ -52,7 +51,7 @@ class LiveClients:
         for vm in vms:
             if vm not in self._tasks:
                 route = await find_access(self._cluster.lab, self._cluster.api.url, vm)
-                port = client_port(LINES.port) if route.is_proxied else LINES.port
+                port = route.port(LINES.port)
                 clients = run_in_namespace(route.host, partial(self._open, route.address, port))
                 self._clients += clients
                 times = ResponseTimes()

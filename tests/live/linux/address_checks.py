@@ -1,7 +1,6 @@
 """The test that test_linux_addresses.py runs, as a user would, where only loopback exists."""
 
 import asyncio
-import contextlib
 import os
 import socket
 import struct
@@ -14,7 +13,7 @@ TOPOLOGY = """
 name: addresses
 timing: {delay: 2s, threshold: 10}
 networks: {lan: {subnet: 10.0.1.0/24, gateway: true}}
-nodes: {node1: {memory: 1GiB}, node2: {memory: 1GiB}}
+nodes: {node1: {memory: 1GiB, switches: [external]}, node2: {memory: 1GiB}}
 vms:
   db1: {guest: linux, memory: 128MiB, node: node1, ports: [6000, 6001, 6002]}
   db2: {guest: linux, memory: 128MiB, node: node2}
@@ -30,6 +29,12 @@ def ask(address, request=b"PING\r\n"):
 async def test_addresses():
     fabric = os.environ["FABRIC"]
     originals = [socket.getaddrinfo, socket.socket.connect]
+    with socket.create_server(("0.0.0.0", 8080)):  # only loopback exists here
+        await check_lab(fabric)
+    assert [socket.getaddrinfo, socket.socket.connect] == originals
+
+
+async def check_lab(fabric):
     async with Lab(topology=TOPOLOGY, fabric=fabric, relay=fabric == "loopback") as lab:
         first = await lab.wait_for_port("db1", 6379)
         second = await lab.wait_for_port("db2", 6379)
@@ -37,11 +42,12 @@ async def test_addresses():
             await check_one_address(lab, first, second)
             await check_announced_address(lab, first[0], second[0])
             await check_bound_servers(lab)
+            await check_port_of_the_host(lab)
+            await check_open_connection_outlasts_isolation(lab, first)
             close_at_once(first)
         await check_multicast_and_routes(lab)
         await check_redirects(lab)
         await check_probes(lab)
-    assert [socket.getaddrinfo, socket.socket.connect] == originals
 
 
 async def check_one_address(lab, first, second):
@@ -67,6 +73,28 @@ async def check_bound_servers(lab):
 
     for port in (6000, 6001):
         assert "200 OK" in ask(await lab.wait_for_port("db1", port), b"GET / HTTP/1.0\r\n\r\n")
+
+
+async def check_port_of_the_host(lab):
+    endpoint = await lab.wait_for_port("db1", 80)
+    assert endpoint[1] != 8080
+    assert "200 OK" in ask(endpoint, b"GET / HTTP/1.0\r\n\r\n")
+
+    await lab.create_vm("web", "64MiB", workload="service", switch="external")
+    await lab.run("client", "web", "--protocol", "http", "--seconds", "0.2")
+    host, _, port = (await lab.run("vm", "show", "web"))["ports"]["http"].partition(":")
+    assert "200 OK" in ask((host, int(port)), b"GET / HTTP/1.0\r\n\r\n")
+
+
+async def check_open_connection_outlasts_isolation(lab, address):
+    with socket.create_connection(address, 60) as client:
+        client.sendall(b"PING\r\n")
+        assert client.recv(99) == b"+PONG\r\n"
+        async with await lab.fault("isolate", "db1"):
+            with pytest.raises(TimeoutError):
+                socket.create_connection(address, 0.2)
+        client.sendall(b"PING\r\n")
+        assert client.recv(99) == b"+PONG\r\n"
 
 
 async def check_multicast_and_routes(lab):
@@ -113,8 +141,11 @@ async def check_redirects(lab):
 async def check_probes(lab):
     async with await lab.fault("isolate", "db1"):
         await lab.wait_for_port("db1", 6379, within_s=60)
-        with contextlib.suppress(OSError), socket.create_connection(("db1", 6379), 1) as client:
-            client.recv(1)  # so that the fault hits something
+        # On other fabrics, this process connects to a forwarder. Either way, the fault is hit.
+        with pytest.raises(TimeoutError), socket.create_connection(("db1", 6379), 1) as client:
+            assert os.environ["FABRIC"] != "loopback"
+            client.recv(1)
+    assert ask(("db1", 6379)) == "+PONG\r\n"
 
     async with await lab.fault("isolate", "node2"):
         with pytest.raises(NotSeen):

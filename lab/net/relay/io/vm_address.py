@@ -8,13 +8,14 @@ from ipaddress import IPv4Address
 from typing import TYPE_CHECKING, cast
 
 from agent.network.io.adapter import DATAGRAM_BYTES_MAX
-from agent.network.tcp_state import ECHO_PORT, PORTS
+from agent.network.tcp_state import ECHO_PORT
 from lab.net.relay.io.streams import RESET
 from lab.net.relay.ports import Port
 from protocol.errors import BadFrame
-from protocol.guest_ports import client_port
+from protocol.guest_ports import SERVICE_WORKLOAD_FORWARDS, avoid_host_ports
 from protocol.io.clock import boottime
 from protocol.io.owner_gate import OwnerGate
+from protocol.io.port_holders import find_holder
 from protocol.messages import Datagram, TunnelData, TunnelOpen
 from protocol.proxy_stream import WINDOW_BYTES
 
@@ -130,15 +131,17 @@ class VmAddress:
         if self._servers:
             return
         loop = asyncio.get_running_loop()
+        forwards = avoid_host_ports(self._address, SERVICE_WORKLOAD_FORWARDS.values(), find_holder)
+        client_ports = {forward.guest: forward.client for forward in forwards}
         with contextlib.ExitStack() as opened:
             listeners = {
                 port: opened.enter_context(
-                    socket.create_server((self._address, client_port(port)), backlog=BACKLOG)
+                    socket.create_server((self._address, client_port), backlog=BACKLOG)
                 )
-                for port in PORTS
+                for port, client_port in client_ports.items()
             }
             datagrams = socket.socket(type=socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
-            opened.enter_context(datagrams).bind((self._address, client_port(ECHO_PORT)))
+            opened.enter_context(datagrams).bind((self._address, client_ports[ECHO_PORT]))
             opened.pop_all()
         for port, sock in listeners.items():
             # Connections inherit this. Without it, a client that pipelines requests gets each reply

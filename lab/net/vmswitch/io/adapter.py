@@ -79,6 +79,7 @@ class AdapterPort(GuestPort):
         self._forwards = attach.forwards
         self._segment.register(attach.vm, self._address)
         self._open_gateway()
+        self.follow_faults()
         self.addresses.on_attached(is_boot=attach.is_boot)
         self._ask_for_addresses()
 
@@ -244,10 +245,56 @@ class AdapterPort(GuestPort):
         if self.port.plug == plug:
             self.deliver([frame])
 
-    def _from_gateway(self, gateway: Gateway, frames: list[bytes]) -> None:
+    @property
+    def _is_plugged_to_gateway(self) -> bool:
         plug = self.port.plug
+        return plug.is_connected and not plug.segment and not plug.vlan.id
+
+    def follow_faults(self) -> None:
+        """Keep the gateway from accepting connections that the guest could not accept."""
+        if self._gateway is not None:
+            gateway = self._gateway[0]
+            gateway.take_attempted_ports()  # they have met the earlier faults
+            gateway.silence(self._unreachable_ports())
+
+    def count_failed_connects(self) -> None:
+        """Count a connect to a silent port as a hit of the fault that it would have met."""
+        if self._gateway is not None and self._is_plugged_to_gateway:
+            for port in self._gateway[0].take_attempted_ports():
+                if transit := self._dropped_handshake(port):
+                    self._segment.faults.send(transit)
+
+    def _unreachable_ports(self) -> set[int]:
+        ports = {forward.guest for forward in self._forwards}
+        if not self._is_plugged_to_gateway:
+            return ports
+        return (
+            set() if self._segment.faults.is_clean else set(filter(self._dropped_handshake, ports))
+        )
+
+    def _dropped_handshake(self, port: int) -> Transit | None:
+        """Return the SYN to a port of the guest, or else its answer, if the faults drop that."""
+        syn = probe_frame(
+            source=(self._segment.server, 0),
+            destination=(self.addresses.inner, port),
+            destination_mac=self.mac,
+        )
+        for sender, receiver in ((CLIENTS, self._station), (self._station, CLIENTS)):
+            transit = Transit(
+                frame=syn,  # a fault matches a port at either end
+                sender=sender,
+                receiver=receiver,
+                arrive=lambda: None,
+                network=self._network_towards(CLIENTS),
+                is_evidence=self.link_count > 0,
+            )
+            if self._segment.faults.drops_all(transit):
+                return transit
+        return None
+
+    def _from_gateway(self, gateway: Gateway, frames: list[bytes]) -> None:
         screened = gateway.screen(frames)
-        if not plug.is_connected or plug.segment or plug.vlan.id:
+        if not self._is_plugged_to_gateway:
             return
         translated = [self._translation.to_guest(frame) for frame in screened]
         if self._segment.faults.is_clean:
@@ -278,7 +325,7 @@ class AdapterPort(GuestPort):
     def _open_gateway(self) -> None:
         if self._gateway is None and self._has_address and self._segment.is_forwarded:
             try:
-                gateway = Gateway(self._address, self._forwards)
+                gateway = Gateway(self._address, self._forwards, self._unreachable_ports())
             except OSError as error:
                 log.error("cannot start the gateway of %r: %s", self._name, error)
             else:

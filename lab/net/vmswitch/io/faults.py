@@ -32,6 +32,9 @@ class FaultDriver:
         self._faults.send(transit, boottime())
         self._set_timer()
 
+    def drops_all(self, transit: Transit) -> bool:
+        return self._faults.drops_all(transit)
+
     @property
     def hits(self) -> list[dict[str, object]]:
         return [asdict(cut) for cut in self._faults.hits]

@@ -2,6 +2,9 @@
 
 It listens on the VM's address in 127/8 and forwards the connections of the lab's owner to the
 guest. It runs restricted, so the guest cannot open a connection through it.
+
+QEMU accepts a client before it asks the guest. So while a port of the guest cannot be reached, a
+`SilentPort` takes the place of QEMU's listener. Open connections stay.
 """
 
 import contextlib
@@ -12,34 +15,43 @@ import socket
 import stat
 import subprocess
 import tempfile
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from ipaddress import IPv4Network
 
+from agent.vm.qemu.io.monitor import Monitor, MonitorClosed
 from agent.vm.qemu.io.probe import find_qemu
 from lab.net.tcp_table import tcp_sockets
 from lab.net.vmswitch.forwarding import ARP, is_syn, refusal_of, source_port
 from lab.net.vmswitch.io.listed_clients import ListedClients
-from protocol.guest_ports import Forward
+from lab.net.vmswitch.io.silent_port import SilentPort
+from protocol.guest_ports import Forward, avoid_host_ports
 from protocol.io.kernel import die_with_parent, disconnect, pidfd_getfd, pidfd_open
 from protocol.io.owner_gate import OwnerGate
+from protocol.io.port_holders import find_holder
 from protocol.vm_switch import guest_address
 
 GUEST_SUBNET = IPv4Network("10.127.0.0/16")
 BACKLOG = 512
+MONITOR_TIMEOUT_S = 10.0
 _BUFFER_BYTES = 4 << 20
 
 log = logging.getLogger(__name__)
 
 
-def gateway_arguments(address: str, forwards: Sequence[Forward], frames_fd: int) -> list[str]:
+def _rule(address: str, forward: Forward) -> str:
+    return f"tcp:{address}:{forward.client}-{guest_address(address)}:{forward.guest}"
+
+
+def gateway_arguments(
+    address: str, forwards: Iterable[Forward], *, frames_fd: int, monitor_fd: int
+) -> list[str]:
     """Return QEMU's options for the gateway of the VM at `address`."""
-    rules = (
-        f"hostfwd=tcp:{address}:{port.client}-{guest_address(address)}:{port.guest}"
-        for port in forwards
-    )
+    rules = (f"hostfwd={_rule(address, forward)}" for forward in forwards)
     stack = f"user,id=user,restrict=on,ipv6=off,net={GUEST_SUBNET},host={GUEST_SUBNET[1]}"
     return [
         *("-machine", "none", "-nodefaults", "-no-user-config", "-display", "none"),
+        *("-chardev", f"socket,id=monitor,fd={monitor_fd}"),
+        *("-qmp", "chardev:monitor"),
         *("-netdev", ",".join((stack, *rules))),
         *("-netdev", f"dgram,id=switch,local.type=fd,local.str={frames_fd}"),
         *("-netdev", "hubport,id=a,hubid=0,netdev=user"),
@@ -48,33 +60,97 @@ def gateway_arguments(address: str, forwards: Sequence[Forward], frames_fd: int)
 
 
 class Gateway:
-    """The gateway process of one VM. `frames` is its Ethernet link. Raises OSError."""
+    """The gateway process of one VM. `frames` is its Ethernet link. Raises OSError.
 
-    def __init__(self, address: str, forwards: Sequence[Forward]) -> None:
+    `silent_ports` is as in `silence`.
+    """
+
+    def __init__(
+        self, address: str, forwards: Sequence[Forward], silent_ports: Collection[int] = ()
+    ) -> None:
         program = find_qemu()
         if program is None:
             raise OSError(errno.ENOENT, "QEMU is not installed")
-        self._forwards = forwards
+        self._address = address
+        self._forwards = avoid_host_ports(address, forwards, find_holder)
+        self._silent: dict[Forward, SilentPort] = {}
         self._has_backlog = False
         self._is_listening = False
         self._gate = OwnerGate()
         self._checked: set[int] = set()
         with contextlib.ExitStack() as cleanup:
             self._errors = cleanup.enter_context(tempfile.TemporaryFile())
+            cleanup.callback(self._close_silent_ports)
+            for forward in self._forwards:
+                if forward.guest in silent_ports:
+                    self._silent[forward] = SilentPort(address, forward.client)
+            self._monitor_socket, their_monitor = socket.socketpair()
+            cleanup.enter_context(self._monitor_socket).settimeout(MONITOR_TIMEOUT_S)
             self.frames, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_DGRAM)
             cleanup.enter_context(self.frames)
-            with theirs:
+            with theirs, their_monitor:
                 for end in (self.frames, theirs):
                     end.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, _BUFFER_BYTES)
+                arguments = gateway_arguments(
+                    address,
+                    self._open_forwards,
+                    frames_fd=theirs.fileno(),
+                    monitor_fd=their_monitor.fileno(),
+                )
                 self._process = subprocess.Popen(
-                    [program, *gateway_arguments(address, forwards, theirs.fileno())],
+                    [program, *arguments],
                     stdin=subprocess.DEVNULL,
                     stderr=self._errors,
-                    pass_fds=[theirs.fileno()],
+                    pass_fds=[theirs.fileno(), their_monitor.fileno()],
                     preexec_fn=die_with_parent,
                 )
             cleanup.pop_all()
         self._listed = None if _may_borrow() else ListedClients(self._process.pid, self._gate)
+        self._monitor = Monitor(self._monitor_socket)
+        self._monitor.send("qmp_capabilities")
+
+    @property
+    def _open_forwards(self) -> list[Forward]:
+        return [forward for forward in self._forwards if forward not in self._silent]
+
+    def silence(self, ports: Collection[int]) -> None:
+        """Answer no connect to these ports of the guest, and accept those to the others.
+
+        It blocks until that is so. If it fails, the process ends, and is to be replaced.
+        """
+        try:
+            for forward in self._forwards:
+                if forward.guest in ports and forward not in self._silent:
+                    self._command(f"hostfwd_remove user tcp:{self._address}:{forward.client}")
+                    self._silent[forward] = SilentPort(self._address, forward.client)
+                elif forward.guest not in ports and forward in self._silent:
+                    self._silent.pop(forward).close()
+                    if problem := self._command(
+                        f"hostfwd_add user {_rule(self._address, forward)}"
+                    ):
+                        raise OSError(problem)
+                    self._has_backlog = False
+                    self._raise_backlog()
+        except (OSError, MonitorClosed) as error:
+            log.error("cannot change the ports of %s: %r", self._address, error)
+            self._process.kill()
+
+    def _command(self, line: str) -> str:
+        """Run a command that only QEMU's human monitor has, and return its output."""
+        request = self._monitor.send("human-monitor-command", {"command-line": line})
+        while not request.is_answered:
+            self._monitor.receive()
+        if request.error:
+            raise OSError(request.refusal)
+        return str(request.result).strip()
+
+    def take_attempted_ports(self) -> list[int]:
+        """Return the silent ports of the guest that a client has tried since the last call."""
+        return [forward.guest for forward, port in self._silent.items() if port.take_attempts()]
+
+    def _close_silent_ports(self) -> None:
+        while self._silent:
+            self._silent.popitem()[1].close()
 
     def failure(self) -> str:
         """Return why the process has exited, or "" while it runs."""
@@ -90,7 +166,7 @@ class Gateway:
         if not self._is_listening and self._process.poll() is None:
             listed = tcp_sockets()
             listeners = [inode for inode in self._sockets() if inode in listed and listed[inode][2]]
-            self._is_listening = len(listeners) >= len(self._forwards)
+            self._is_listening = len(listeners) >= len(self._open_forwards)
             self._raise_backlog()
         return self._is_listening
 
@@ -109,7 +185,7 @@ class Gateway:
                     if sock is not None and _is_listener(sock):
                         sock.listen(BACKLOG)
                         count += 1
-        self._has_backlog = count >= len(self._forwards)
+        self._has_backlog = count >= len(self._open_forwards)
 
     def screen(self, frames: list[bytes]) -> list[bytes]:
         """Return the gateway's frames that may go to the guest.
@@ -191,6 +267,8 @@ class Gateway:
         self._process.wait()
         self._errors.close()
         self.frames.close()
+        self._monitor_socket.close()
+        self._close_silent_ports()
 
 
 def _may_borrow() -> bool:

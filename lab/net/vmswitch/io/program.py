@@ -82,6 +82,8 @@ class VmSwitch:
             match json.loads(await reader.readline()):
                 case {"do": "reload"}:
                     self._faults.reload()
+                    for adapter in self._adapters():
+                        adapter.follow_faults()
                 case {"do": "probe", "address": str(address), "port": int(port)}:
                     reply["listens"] = await self._probe(address, port)
                 case {"do": "forget-traffic"}:
@@ -89,6 +91,8 @@ class VmSwitch:
                         each.forget_traffic()
                 case {"do": "is-open"}:
                     reply["is_open"] = all(each.is_open_to_clients for each in self._adapters())
+            for adapter in self._adapters():
+                adapter.count_failed_connects()
             writer.write(json.dumps({**reply, "hits": self._faults.hits}).encode() + b"\n")
             await writer.drain()
 
