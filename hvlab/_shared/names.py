@@ -32,17 +32,19 @@ from protocol.event_ids import EventId
 from protocol.failure_causes import PROGRAM_EXITED
 from protocol.guest_ports import SERVICES
 from protocol.io import timeouts
-from protocol.io.owner_gate import REFUSAL_TAG
+from protocol.io.owner_gate import LOSS_TAG, REFUSAL_TAG
 from protocol.io.packages import ACCELERATOR_VARIABLE, child_environment
+from protocol.io.port_holders import is_held_by_host
 from protocol.io.processes import PipedChild, kill_group, start_child
 from protocol.version import VERSION
-from protocol.vm_switch import guest_address
+from protocol.vm_switch import guest_address, host_label
 
 __all__ = [
     "ACCELERATOR_VARIABLE",
     "BATCH",
     "ERRORS",
     "HVLAB",
+    "LOSS_TAG",
     "PROGRAM_EXITED",
     "REFUSAL_TAG",
     "RETRY_TIMEOUT_S",
@@ -70,7 +72,9 @@ __all__ = [
     "convert_image",
     "find_site",
     "guest_address",
+    "host_label",
     "in_thread",
+    "is_held_by_host",
     "kill_group",
     "pack_files",
     "read_calls",

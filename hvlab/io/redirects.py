@@ -9,16 +9,16 @@ import threading
 from collections.abc import Callable, Mapping, Sequence
 from ipaddress import IPv4Address
 from typing import Any, NoReturn
+from weakref import WeakKeyDictionary
 
 from hvlab._plugin.names import REFUSED
 from hvlab._plugin.notes import warn
-from hvlab._shared import guest_address
+from hvlab._shared import guest_address, host_label, is_held_by_host
 from hvlab.io.guest_ports import SERVICE_NAMES
-
-"""Where a VM has the address 127.A.B.C, its guest has 10.127.B.C."""
 
 Row = Mapping[str, Any]
 Endpoint = tuple[str, int]
+Function = Callable[..., Any]
 
 
 class Redirects:
@@ -55,41 +55,68 @@ class Redirects:
             _refuse(f"{vm['name']} has no port {port}: create it with ports=[{port}]")
         return self.reach(vm["name"], vm["ports"][key])
 
+    def with_current_ports(self, vm: Row) -> Row:
+        """Read the VM again if a server of the host has taken one of its ports while it was off."""
+        ports = [int(endpoint.rpartition(":")[2]) for endpoint in vm["ports"].values()]
+        if vm["proxied"] and any(map(is_held_by_host, ports)) and (vms := self._read_vms()):
+            self.learn(vms)
+        return self._by_host.get(vm["name"].lower(), vm)
+
 
 _active: list[Redirects] = []
-_originals: dict[str, Any] = {}
+_replaced: WeakKeyDictionary[Function, Function] = WeakKeyDictionary()
+"""For each of our replacements, the function that it calls. That may be somebody else's patch."""
+
 _lock = threading.Lock()
 
 
 def begin(redirects: Redirects) -> None:
     with _lock:
-        if not _active:
-            for name, replacement in _FUNCTIONS.items():
-                _originals[name] = getattr(socket, name)
-                setattr(socket, name, replacement)
-            for name, replacement in _METHODS.items():
-                _originals[name] = getattr(socket.socket, name)
-                setattr(socket.socket, name, replacement)
         _active.append(redirects)
+    renew()
+
+
+def renew() -> None:
+    """Replace each function that is not ours, because a plugin may have restored the original.
+
+    It may also have wrapped ours, which does no harm: a second redirection changes nothing.
+    """
+    with _lock:
+        for owner, name, redirect in _PATCHES if _active else ():
+            current = getattr(owner, name)
+            if current not in _replaced:
+                replacement = _replacement(current, redirect)
+                _replaced[replacement] = current
+                setattr(owner, name, replacement)
 
 
 def end(redirects: Redirects) -> None:
-    """Restore the module, except where somebody else has replaced a function since."""
+    """Restore the module. A replacement that somebody else has wrapped stays, and does nothing."""
     with _lock:
         _active.remove(redirects)
-        if _active:
-            return
-        for owner, replacements in ((socket, _FUNCTIONS), (socket.socket, _METHODS)):
-            for name, replacement in replacements.items():
-                if getattr(owner, name) is replacement:
-                    setattr(owner, name, _originals[name])
+        for owner, name, _ in () if _active else _PATCHES:
+            if (current := getattr(owner, name)) in _replaced:
+                setattr(owner, name, _replaced[current])
+
+
+def _replacement(current: Function, redirect: Function) -> Function:
+    def replacement(*args: Any, **kwargs: Any) -> Any:
+        return redirect(current, *args, **kwargs)
+
+    return replacement
+
+
+def _stand_in(vm: Row) -> str:
+    """Return an address for a VM that only the replaced `connect` accepts.
+
+    Linux refuses TCP to a multicast address, whereas any in 127/8 may lead to a server of the host.
+    """
+    return f"239.{vm['address'].partition('.')[2]}"
 
 
 def _hosts(vm: Row) -> list[str]:
-    label = "".join(c if c.isascii() and c.isalnum() else "-" for c in vm["name"])
-    address = IPv4Address(vm["address"])
-    own = guest_address(vm["address"])
-    return [vm["name"].lower(), label[:63].strip("-").lower(), str(address), str(own)]
+    names = [vm["name"].lower(), host_label(vm["name"]).lower()]
+    return [*names, vm["address"], str(guest_address(vm["address"])), _stand_in(vm)]
 
 
 def _may_be_guest(host: str) -> bool:
@@ -124,34 +151,28 @@ def _translate(host: Any, port: int) -> Endpoint:
     if known is None:
         return host, port
     redirects, vm = known
+    vm = redirects.with_current_ports(vm)
     if (endpoint := f"{host}:{port}") in vm["ports"].values():  # the port is that for clients
         return redirects.reach(vm["name"], endpoint)
-    return redirects.endpoint(vm, port)
+    reached = redirects.endpoint(vm, port)
+    if reached[0] == vm["address"] and is_held_by_host(reached[1]):
+        _refuse(f"a server of this machine has taken port {reached[1]} of {vm['name']}: end it")
+    return reached
 
 
-def _loopback_address(host: Any) -> Any:
-    """Return the address for a name without a port. Only one in 127/8 is safe to hand out."""
+def _getaddrinfo(original: Function, host: Any, port: Any, *args: Any, **kwargs: Any) -> Any:
+    """A client may keep only the address and connect from C, as psycopg does. So the port stays."""
+    if known := _find(host):
+        _, vm = known
+        number = int(port) if str(port).isdecimal() else 0
+        is_direct = number and _translate(host, number) == (vm["address"], number)
+        host = vm["address"] if is_direct else _stand_in(vm)
+    return original(host, port, *args, **kwargs)
+
+
+def _gethostbyname(original: Function, host: Any) -> Any:
     known = _find(host)
-    if known is None:
-        return host
-    _, vm = known
-    if not IPv4Address(vm["address"]).is_loopback:
-        reason = f"on this fabric, {vm['name']} can be looked up only together with a port"
-        warn(REFUSED, reason)
-        raise socket.gaierror(socket.EAI_NONAME, reason)
-    return vm["address"]
-
-
-def _getaddrinfo(host: Any, port: Any, *args: Any, **kwargs: Any) -> Any:
-    if str(port).isdecimal() and int(port):
-        host, port = _translate(host, int(port))
-    else:
-        host = _loopback_address(host)
-    return _originals["getaddrinfo"](host, port, *args, **kwargs)
-
-
-def _gethostbyname(host: Any) -> Any:
-    return _originals["gethostbyname"](_loopback_address(host))
+    return original(_stand_in(known[1]) if known else host)
 
 
 def _destination(sock: socket.socket, address: Any) -> Any:
@@ -162,22 +183,32 @@ def _destination(sock: socket.socket, address: Any) -> Any:
     return _translate(*address)
 
 
-def _connect(sock: socket.socket, address: Any) -> Any:
-    return _originals["connect"](sock, _destination(sock, address))
+def _bind(method: Function, sock: socket.socket) -> Any:
+    """Return what `sock.method` would be. A mock is not bound to the socket."""
+    return method.__get__(sock) if hasattr(type(method), "__get__") else method
 
 
-def _connect_ex(sock: socket.socket, address: Any) -> Any:
+def _connect(original: Function, sock: socket.socket, address: Any) -> Any:
+    return _bind(original, sock)(_destination(sock, address))
+
+
+def _connect_ex(original: Function, sock: socket.socket, address: Any) -> Any:
     try:
         destination = _destination(sock, address)
     except ConnectionRefusedError as error:
         return error.errno
-    return _originals["connect_ex"](sock, destination)
+    return _bind(original, sock)(destination)
 
 
-def _sendto(sock: socket.socket, data: Any, *flags_and_address: Any) -> Any:
+def _sendto(original: Function, sock: socket.socket, data: Any, *flags_and_address: Any) -> Any:
     *flags, address = flags_and_address
-    return _originals["sendto"](sock, data, *flags, _destination(sock, address))
+    return _bind(original, sock)(data, *flags, _destination(sock, address))
 
 
-_FUNCTIONS: Mapping[str, Any] = {"getaddrinfo": _getaddrinfo, "gethostbyname": _gethostbyname}
-_METHODS: Mapping[str, Any] = {"connect": _connect, "connect_ex": _connect_ex, "sendto": _sendto}
+_PATCHES: Sequence[tuple[object, str, Function]] = (
+    (socket, "getaddrinfo", _getaddrinfo),
+    (socket, "gethostbyname", _gethostbyname),
+    (socket.socket, "connect", _connect),
+    (socket.socket, "connect_ex", _connect_ex),
+    (socket.socket, "sendto", _sendto),
+)

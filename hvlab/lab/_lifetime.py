@@ -14,7 +14,7 @@ from typing import Any
 
 from hvlab._plugin.names import REFUSED
 from hvlab._plugin.notes import warn
-from hvlab._shared import in_thread
+from hvlab._shared import LOSS_TAG, in_thread
 from hvlab.errors import Inconclusive, LabError, Refused, Unreachable, is_expected
 from hvlab.faults import Fault, HeldFaults
 from hvlab.io.refusals import RefusalReader
@@ -69,6 +69,9 @@ class Lifetime:
 
         self._baseline: Baseline | None = None
         self._refusals = RefusalReader()
+        self._loss = ""
+        """The first request since the last verdict that the lab has dropped."""
+
         self._has_judged_a_test = False
         self._is_used = False
         self._healed_ids: list[int] = []
@@ -168,15 +171,20 @@ class Lifetime:
         self._judge(needs_evidence=not self._has_judged_a_test, keeps_shared=False)
 
     def _judge(self, *, needs_evidence: bool, keeps_shared: bool) -> bool:
+        loss = self._take_loss()
         self.calls.conclude()
         self.check.conclude(needs_evidence=needs_evidence)
-        return self.faults.conclude(
+        is_healed = self.faults.conclude(
             lambda: self.connection.find_site().ask("fault", "list"), keeps_shared=keeps_shared
         )
+        if loss:
+            raise Inconclusive(loss)
+        return is_healed
 
     def end_failed_check(self) -> tuple[Sequence[str], Sequence[str]]:
         """Return the violations and the missed time bounds of a test that has not passed."""
         self._has_judged_a_test = True
+        self._take_loss()  # or the next test of a shared lab would be blamed
         return self.check.stop()
 
     def add_violations(self, error: Exception) -> None:
@@ -188,8 +196,16 @@ class Lifetime:
     def note_refusals(self) -> None:
         """Pass the connections that the lab has refused since the last call on to the user."""
         if not self.connection.is_external and self.connection.url:
-            for line in self._refusals.read(self.connection.logs):
+            for tag, line in self._refusals.read(self.connection.logs):
                 warn(REFUSED, line)
+                if tag == LOSS_TAG:
+                    self._loss = self._loss or line
+
+    def _take_loss(self) -> str:
+        self.note_refusals()
+        loss = self._loss
+        self._loss = ""
+        return loss
 
     # ---- After a test
 

@@ -5,11 +5,13 @@ TCP has no SO_PEERCRED, so the peer's socket is looked up by its addresses: with
 clients are in the namespace of the process that started the coordinator, so that is searched too.
 
 A socket that no process holds any more (closed, or in TIME_WAIT) is reported with inode 0 and
-often with uid 0. Its owner is unknown, not root.
+often with uid 0. Its owner is unknown, not root. Only recent kernels still tell the owner of a
+closed socket, and only until its FIN is acknowledged, which Linux delays by 40 ms.
 """
 
 import contextlib
 import ctypes
+import fcntl
 import functools
 import ipaddress
 import os
@@ -25,7 +27,8 @@ Endpoint = tuple[str, int]
 
 NETLINK_SOCK_DIAG, SOCK_DIAG_BY_FAMILY, NLM_F_REQUEST = 4, 20, 1
 CLONE_NEWNET = 0x40000000
-TCP_LISTEN = 10
+TCP_FIN_WAIT1, TCP_LISTEN = 4, 10
+NS_GET_USERNS = 0xB701
 ALL_STATES = NO_COOKIE = ALL_UIDS = 0xFFFFFFFF
 
 HEADER = struct.Struct("=IHHII")
@@ -45,9 +48,13 @@ class SocketTable(Protocol):
 
 
 class DiagTable:
-    """Looks sockets up with sock_diag, in the namespace of the thread that created it."""
+    """Looks sockets up with sock_diag, in the namespace of the thread that created it.
 
-    def __init__(self) -> None:
+    `with_closed` also finds closed sockets, and needs `_tells_owner_of_closed`.
+    """
+
+    def __init__(self, *, with_closed: bool = False) -> None:
+        self._with_closed = with_closed
         self._netlink = socket.socket(socket.AF_NETLINK, socket.SOCK_DGRAM, NETLINK_SOCK_DIAG)
         self._netlink.setblocking(False)  # the kernel answers before `send` returns
         self._sequence = 0
@@ -58,7 +65,7 @@ class DiagTable:
             return None
         state, uid, inode = entry
         # Without a matching connection, the kernel returns a listener on the source port.
-        return uid if _is_open_connection(state, inode) else None
+        return uid if _has_owner(state, inode, self._with_closed) else None
 
     def finds(self, listener: Endpoint) -> bool:
         """Return whether a listener is found. It is not if the kernel lacks tcp_diag."""
@@ -92,7 +99,8 @@ class DiagTable:
 class ProcTable:
     """Scans the /proc/PID/net/tcp files, which is slower. They stay readable after PID exits."""
 
-    def __init__(self, pid: int) -> None:
+    def __init__(self, pid: int, *, with_closed: bool = False) -> None:
+        self._with_closed = with_closed
         self._files = []
         for name in ("tcp", "tcp6"):
             with contextlib.suppress(OSError):
@@ -105,7 +113,7 @@ class ProcTable:
             for line in file.readall().decode().splitlines()[1:]:
                 _, local, remote, state, _, _, _, uid, _, inode, *_ = line.split()
                 is_match = local in sources and remote in destinations
-                if is_match and _is_open_connection(int(state, 16), int(inode)):
+                if is_match and _has_owner(int(state, 16), int(inode), self._with_closed):
                     return int(uid)
         return None
 
@@ -145,8 +153,24 @@ class PeerOwners:
 
 def local_peer_uid(peer: Endpoint, local: Endpoint) -> int | None:
     """Like `PeerOwners.uid`, for this network namespace alone. It leaves no descriptor open."""
+    return _local_uid(peer, local, with_closed=False)
+
+
+def closed_peer_uid(peer: Endpoint, local: Endpoint) -> int | None:
+    """Like `local_peer_uid`, for a peer that may have closed its socket."""
+    if _tells_owner_of_closed() and (uid := _local_uid(peer, local, with_closed=True)) is not None:
+        return uid
+    is_ours = ipaddress.ip_address(peer[0]).is_loopback and _has_network_to_itself()
+    return os.geteuid() if is_ours else None
+
+
+def _local_uid(peer: Endpoint, local: Endpoint, *, with_closed: bool) -> int | None:
     try:
-        table = DiagTable() if _has_loopback_diag() else ProcTable(os.getpid())
+        table: SocketTable
+        if _has_loopback_diag():
+            table = DiagTable(with_closed=with_closed)
+        else:
+            table = ProcTable(os.getpid(), with_closed=with_closed)
         with contextlib.closing(table):
             return PeerOwners([table]).uid(peer, local)
     except OSError:
@@ -154,8 +178,42 @@ def local_peer_uid(peer: Endpoint, local: Endpoint) -> int | None:
 
 
 @functools.cache
+def _tells_owner_of_closed() -> bool:
+    """Try it on a socket that is not root's, because an older kernel takes all for root's."""
+    uid = os.geteuid() or 1
+    with (
+        contextlib.suppress(OSError),
+        socket.create_server(("127.0.0.1", 0)) as server,
+        socket.socket() as client,
+    ):
+        os.fchown(client.fileno(), uid, -1)
+        server.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1)
+        client.connect(server.getsockname())
+        client.send(bytes(1 << 16), socket.MSG_DONTWAIT)  # the FIN waits behind the unread data
+        address = client.getsockname()
+        client.close()
+        return _local_uid(address, server.getsockname(), with_closed=True) == uid
+    return False
+
+
+def _has_network_to_itself() -> bool:
+    """Return whether the network namespace belongs to a user namespace with only this user.
+
+    Other users cannot enter it, as after `unshare --map-root-user --net`.
+    """
+    with contextlib.suppress(OSError), Path("/proc/self/ns/net").open("rb") as network:
+        os.close(fcntl.ioctl(network, NS_GET_USERNS))  # refused if its owner is an outer namespace
+        return _count_mapped_uids() == 1
+    return False
+
+
+@functools.cache
 def _has_loopback_diag() -> bool:
     return _has_sock_diag("127.0.0.1")
+
+
+def _has_owner(state: int, inode: int, with_closed: bool) -> bool:
+    return _is_open_connection(state, inode) or (with_closed and state == TCP_FIN_WAIT1)
 
 
 def _is_open_connection(state: int, inode: int) -> bool:
@@ -212,10 +270,14 @@ def _diag_table_of(pid: int) -> DiagTable | None:
         return thread.submit(enter_and_open).result()
 
 
+def _count_mapped_uids() -> int:
+    counts = Path("/proc/self/uid_map").read_text(encoding="ascii").split()[2::3]
+    return sum(map(int, counts))
+
+
 def _unmapped_uid() -> int | None:
     """Return the uid that stands for every user outside this user namespace, if there are any."""
     with contextlib.suppress(FileNotFoundError):  # a kernel without user namespaces
-        counts = Path("/proc/self/uid_map").read_text(encoding="ascii").split()[2::3]
-        if sum(map(int, counts)) < ALL_UIDS:
+        if _count_mapped_uids() < ALL_UIDS:
             return int(Path("/proc/sys/kernel/overflowuid").read_text(encoding="ascii"))
     return None

@@ -7,7 +7,7 @@ import struct
 
 import pytest
 
-from hvlab import Lab, NotSeen
+from hvlab import Inconclusive, Lab, NotSeen
 
 TOPOLOGY = """
 name: addresses
@@ -44,7 +44,7 @@ async def check_lab(fabric):
             await check_bound_servers(lab)
             await check_port_of_the_host(lab)
             await check_open_connection_outlasts_isolation(lab, first)
-            close_at_once(first)
+            check_dropped_request_is_a_verdict(lab, first)
         await check_multicast_and_routes(lab)
         await check_redirects(lab)
         await check_probes(lab)
@@ -109,13 +109,23 @@ async def check_multicast_and_routes(lab):
     assert (await lab.ssh("db1", fetch)).stdout == "db2\n"
 
 
-def close_at_once(address):
-    for _ in range(20):
-        with socket.create_connection(address) as client:
-            client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
-        with socket.create_connection(address) as client:
-            client.sendall(b"PING\r\n")
-    assert ask(address) == "+PONG\r\n"
+def check_dropped_request_is_a_verdict(lab, address):
+    """A reset leaves no trace of a socket's owner, unless the lab has looked before it."""
+
+    def abort_requests():
+        for _ in range(20):
+            with socket.create_connection(address) as client:
+                client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+                client.sendall(b"PING\r\n")
+        assert ask(address) == "+PONG\r\n"
+
+    def judge_until_one_is_dropped():
+        for _ in range(100):
+            abort_requests()
+            lab._lifetime.judge_test()
+
+    with pytest.raises(Inconclusive, match="must stay connected"):
+        judge_until_one_is_dropped()
 
 
 async def check_redirects(lab):

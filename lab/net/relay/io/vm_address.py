@@ -14,7 +14,7 @@ from lab.net.relay.ports import Port
 from protocol.errors import BadFrame
 from protocol.guest_ports import SERVICE_WORKLOAD_FORWARDS, avoid_host_ports
 from protocol.io.clock import boottime
-from protocol.io.owner_gate import OwnerGate
+from protocol.io.owner_gate import VmGate
 from protocol.io.port_holders import find_holder
 from protocol.messages import Datagram, TunnelData, TunnelOpen
 from protocol.proxy_stream import WINDOW_BYTES
@@ -99,10 +99,11 @@ class RejectConnection(asyncio.Protocol):
 class VmAddress:
     """A VM's address: its clients and the tunnel to its adapter, if one is attached."""
 
-    def __init__(self, address: str, gate: OwnerGate) -> None:
+    def __init__(self, address: str) -> None:
         self.port = Port()
         self.links: dict[int, ClientLink] = {}
-        self._address, self._gate = address, gate
+        self._address = address
+        self._gate = VmGate()
         self._tunnel: AdapterTunnel | None = None
         self._detached_timer: asyncio.TimerHandle | None = None
         self._servers: list[asyncio.Task[asyncio.Server]] = []

@@ -100,7 +100,7 @@ class VmPorts:
         """Return the state of a VM address. Raises BadFrame if it is outside the subnet."""
         with contextlib.suppress(ValueError):
             if IPv4Address(address) in self._subnet:
-                return self._vms.setdefault(address, VmAddress(address, self._gate))
+                return self._vms.setdefault(address, VmAddress(address))
         raise BadFrame(f"{address[:40]!r} is not a VM address in {self._subnet}")
 
     async def close(self) -> None:

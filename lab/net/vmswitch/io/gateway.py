@@ -16,6 +16,7 @@ import stat
 import subprocess
 import tempfile
 from collections.abc import Collection, Iterable, Iterator, Sequence
+from functools import partial
 from ipaddress import IPv4Network
 
 from agent.vm.qemu.io.monitor import Monitor, MonitorClosed
@@ -26,7 +27,7 @@ from lab.net.vmswitch.io.listed_clients import ListedClients
 from lab.net.vmswitch.io.silent_port import SilentPort
 from protocol.guest_ports import Forward, avoid_host_ports
 from protocol.io.kernel import die_with_parent, disconnect, pidfd_getfd, pidfd_open
-from protocol.io.owner_gate import OwnerGate
+from protocol.io.owner_gate import VmGate, has_unread_data
 from protocol.io.port_holders import find_holder
 from protocol.vm_switch import guest_address
 
@@ -76,7 +77,7 @@ class Gateway:
         self._silent: dict[Forward, SilentPort] = {}
         self._has_backlog = False
         self._is_listening = False
-        self._gate = OwnerGate()
+        self._gate = VmGate()
         self._checked: set[int] = set()
         with contextlib.ExitStack() as cleanup:
             self._errors = cleanup.enter_context(tempfile.TemporaryFile())
@@ -229,10 +230,11 @@ class Gateway:
 
     def _admits(self, sock: socket.socket) -> bool:
         try:
-            return self._gate.admits(sock.getpeername(), sock.getsockname())
+            peer = sock.getpeername()
         except OSError:  # the client has reset it, but its data could still be read
-            self._gate.report(None, "", sock.getsockname())
-            return False
+            peer = None
+        has_data = partial(has_unread_data, sock.fileno())
+        return self._gate.admits_client(peer, sock.getsockname(), has_data)
 
     def _sockets(self) -> dict[int, int]:
         """Return the descriptors of the process's sockets, by inode."""

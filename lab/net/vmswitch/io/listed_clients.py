@@ -7,15 +7,16 @@ address, so a port passes only if no other user's connection could be the one be
 import contextlib
 import os
 from collections.abc import Mapping
+from functools import partial
 
-from lab.net.tcp_table import tcp_sockets
-from protocol.io.owner_gate import OwnerGate
+from lab.net.tcp_table import has_unread_data, tcp_sockets
+from protocol.io.owner_gate import VmGate
 
 
 class ListedClients:
     """The clients of the process `pid`."""
 
-    def __init__(self, pid: int, gate: OwnerGate) -> None:
+    def __init__(self, pid: int, gate: VmGate) -> None:
         self._pid, self._gate = pid, gate
         self._admitted: dict[int, int] = {}
         """The client's port, by the inode of the process's socket. A listener has port 0."""
@@ -31,7 +32,8 @@ class ListedClients:
         for inode in sockets.keys() - self._admitted.keys():
             if inode in listed:
                 peer, local, is_listener = listed[inode]
-                if is_listener or self._gate.admits(peer, local):
+                has_data = partial(has_unread_data, inode)
+                if is_listener or self._gate.admits_client(peer, local, has_data):
                     self._admitted[inode] = peer[1]
                 else:
                     refused.add(peer[1])
