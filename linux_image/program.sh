@@ -3,19 +3,27 @@
 # See linux_image/runtime.py.
 
 # The disk may be larger than the image, or have been extended since the last boot.
-grow_file_system() {
-    read -r sectors </sys/block/vda/size
+mount_file_system() {
+    read -r sectors </sys/block/vda/size || return
     blocks=$(od -An -tu4 -j1028 -N4 /dev/vda)
-    [ $((sectors / 8 - blocks)) -lt 2048 ] || resize2fs /dev/vda >/dev/null 2>&1 ||
+    if [ $((sectors / 8 - blocks)) -lt 2048 ]; then
+        mount -t ext4 -o noinit_itable /dev/vda /data
+        return
+    fi
+    # With noinit_itable, the kernel would write zeros to each new inode table at once.
+    mount -t ext4 /dev/vda /data || return
+    resize2fs /dev/vda >/dev/null 2>&1 ||
         echo "hvlab: the file system could not be extended to the size of the disk"
+    mount -t ext4 -o remount,noinit_itable /dev/vda /data
 }
 
 prepare() {
-    if ! mount -t ext4 -o noinit_itable /dev/vda /data; then
+    if ! mount_file_system; then
         echo "hvlab: the VM's first disk is missing, or does not hold the image's file system"
         return 125
     fi
-    grow_file_system
+    # Or ext4 would move on through the whole disk, and a dynamic one would grow beyond its data.
+    echo 2000000000 >/sys/fs/ext4/vda/mb_stream_req
     mount -t cgroup2 cgroup2 /sys/fs/cgroup
     insmod /lib/modules/program/*.ko
     cat /sys/firmware/qemu_fw_cfg/by_name/opt/hvlab/program/raw >/run/config.json
@@ -47,9 +55,11 @@ run() {
         rm /run/held
     fi
     echo "hvlab: the program starts" >/dev/console
-    # An initramfs cannot be left with pivot_root.
+    # An initramfs cannot be left with pivot_root. crun starts itself twice, and with -R reuses the
+    # code that QEMU has translated. The program gets random addresses by its own personality.
     [ -e /run/stopping ] ||
-        crun --cgroup-manager=disabled run --no-pivot --no-new-keyring --bundle /run program
+        linux64 -R crun --cgroup-manager=disabled run \
+            --no-pivot --no-new-keyring --bundle /run program
 }
 
 # shellcheck source=/dev/null

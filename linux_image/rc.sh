@@ -63,7 +63,9 @@ if [ -n "$hvlab_ledger" ]; then # scenarios and chaos runs ask for disk writes t
 fi
 
 # The address comes last, so whoever reaches the guest finds it ready. 18EB is Redis's port.
-while ! grep -q ':18EB ' /proc/net/tcp && kill -0 $redis 2>/dev/null; do usleep 50000; done
+while [ -n "$redis" ] && ! grep -q ':18EB ' /proc/net/tcp && kill -0 $redis 2>/dev/null; do
+    usleep 20000
+done
 if [ -e /sys/class/net/eth0 ]; then
     ip link set eth0 up
     udhcpc -f -i eth0 -s /etc/dhcp-event -O 224 -O 225 -T 1 -A 1 >/dev/null 2>&1 &

@@ -46,7 +46,8 @@ PROGRAM_MODULES = ("qemu_fw_cfg",)
 BOOT_OPTIONS = (
     "mitigations=off cryptomgr.notests no_timer_check noreplace-smp init_on_alloc=0 audit=0 "
     "lsm=capability ipv6.disable=1 tsc=reliable norandmaps randomize_kstack_offset=off "
-    "hardened_usercopy=off psi=0 cgroup.memory=nokmem,nosocket nowatchdog preempt=none"
+    "hardened_usercopy=off psi=0 cgroup.memory=nokmem,nosocket nowatchdog preempt=none "
+    "rodata=off initcall_blacklist=ftrace_check_for_weak_functions,trace_eval_init"
 )
 """Kernel options that save work on an emulated processor.
 

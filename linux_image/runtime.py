@@ -87,8 +87,11 @@ def runtime_config(program: Program, host_name: str, files: Sequence[ProgramFile
                 {"type": "RLIMIT_NOFILE", "soft": _OPEN_FILES_MAX, "hard": _OPEN_FILES_MAX}
             ],
         },
-        # As process 1, a server does not take its stale pid file for that of a running one.
-        "linux": {"namespaces": [{"type": "pid"}, {"type": "mount"}]},
+        "linux": {
+            # As process 1, a server does not take its stale pid file for that of a running one.
+            "namespaces": [{"type": "pid"}, {"type": "mount"}],
+            "personality": {"domain": "LINUX"},  # it would inherit crun's fixed addresses
+        },
     }
     return json.dumps(config, ensure_ascii=False).encode()
 

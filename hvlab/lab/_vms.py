@@ -46,9 +46,8 @@ class LabVms(LabObservation):
             new.fields["files"] = await in_thread(lambda: pack_files(files))
         if image := new.fields.get("container_image"):
             guest = guest or "linux"
-            site = await in_thread(self._connection.find_site)
             with announce_if_slow(f"converting {image} to a disk, once for this image"):
-                new.fields["container_image"] = await in_thread(lambda: convert_image(image, site))
+                new.fields["container_image"] = await self._convert_image(image)
         if guest != "linux":
             memory, workload = memory or "16MiB", workload or "uniform:rate=1MB/s"
         elif not more.get("kernel") and more.get("boot") != "disk":
@@ -75,6 +74,13 @@ class LabVms(LabObservation):
                 "checkpoint", "create", name, checkpoint, *self._connection.selector
             )
         return vm
+
+    async def _convert_image(self, image: str) -> str:
+        site = await in_thread(self._connection.find_site)
+        if site.container:
+            return await in_thread(lambda: convert_image(image, site))
+        # A new process would take longer to start than to find that the image is converted.
+        return str((await self._connection.pool.ask("image", "convert", image))["folder"])
 
     async def _complete_vm(self, name: str, node: str, new: NewVm) -> None:
         """Give a VM that was created off its further disks and its role, as a topology does."""

@@ -151,6 +151,8 @@ async def _create(api: Client, name: str, vm: Vm, row: VmData | None) -> VmData:
     if row is None:
         body = vm.model_dump(exclude_defaults=True, exclude=APPLIED_LATER)
         body |= {"name": name, "disks": [vm.disk] if vm.disk else []}
+        if vm.has_fixed_image_disk:
+            body["disk_kind"] = vm.disk_kind
         if vm.files:
             body["files"] = read_files(name, vm.files)
         row = await api.post("/vms", {**body, "start": vm.start and not _starts_later(vm)})

@@ -256,6 +256,12 @@ class Vm(Clustered):
         return next((key for key in keys if getattr(self, key)), None)
 
     @property
+    def has_fixed_image_disk(self) -> bool:
+        """A container image's default disk is dynamic, unless `disk_kind` says otherwise."""
+        is_asked = self.disk_kind == "fixed" and "disk_kind" in self.model_fields_set
+        return is_asked and self.first_disk_key == "container_image"
+
+    @property
     def parsed_workload(self) -> names.Workload:
         return parse_workload(self.workload)
 
@@ -624,6 +630,9 @@ def topology_data(topology: Topology) -> dict[str, Any]:
         data.setdefault("timing", {})["threshold"] = topology.timing.threshold
     if "delay" in data.get("timing", {}):
         data["timing"]["delay"] = f"{topology.timing.delay:.6f}s"
+    for name, vm in topology.vms.items():
+        if vm.has_fixed_image_disk:
+            data["vms"][name]["disk_kind"] = vm.disk_kind
     for part in (*data["nodes"].values(), *data.get("vms", {}).values()):
         for size in {"memory", "kept", "disk"} & part.keys():
             part[size] = exact_size(part[size])

@@ -18,7 +18,10 @@ from protocol.names import VmSpec
 from protocol.program_files import ProgramFile
 from protocol.records import from_plain
 from protocol.schema import STRING_CHARS_MAX
-from protocol.units import exact_size
+from protocol.units import MIB, exact_size
+
+_DEFAULT_GROWTH_BYTES = 1792 * MIB
+"""With the 256 MiB that a converted image has free, the default disk has room for 2 GiB."""
 
 
 def apply_container_image(body: CreateBody, folder: str) -> tuple[CreateBody, ContainerImage]:
@@ -36,7 +39,11 @@ def apply_container_image(body: CreateBody, folder: str) -> tuple[CreateBody, Co
         ports = parse_ports(image.ports) if body.ports is None else body.ports
     except ValueError as error:
         raise Refused(f"The exposed ports of {name} cannot be used: {error}.") from None
-    return body.model_copy(update={"disk_image": disk, "ports": ports}), image
+    update: dict[str, object] = {"disk_image": disk, "ports": ports}
+    is_fixed = body.disk_kind == "fixed" and "disk_kind" in body.model_fields_set
+    if not body.disks and not is_fixed:
+        update |= {"disks": [size_bytes + _DEFAULT_GROWTH_BYTES], "disk_kind": "dynamic"}
+    return body.model_copy(update=update), image
 
 
 def with_program(spec: VmSpec, body: CreateBody, image: ContainerImage) -> VmSpec:

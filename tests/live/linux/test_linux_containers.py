@@ -128,7 +128,7 @@ async def check_commands_and_files(lab, port):
 async def test_up_follows_edits_and_a_wait_ends_with_the_boot(image, tmp_path):
     script = tmp_path / "server.sh"
     script.write_text("grep CapBnd /proc/self/status; echo first $TEXT")
-    program = "env: [TEXT=one], cap_add: [NET_ADMIN], files: {/server: server.sh}"
+    program = "disk_kind: fixed, env: [TEXT=one], cap_add: [NET_ADMIN], files: {/server: server.sh}"
     vm = f"{{memory: 128MiB, container_image: app.tar, {program}}}"
     topology = tmp_path / "lab.yaml"
     topology.write_text(f"{TOPOLOGY}vms: {{app: {vm}}}")
@@ -147,6 +147,7 @@ async def test_up_follows_edits_and_a_wait_ends_with_the_boot(image, tmp_path):
             await lab.wait_for_port("app", 81)
 
         await lab.run("vm", "stop", "app")
+        assert (await lab.run("vm", "show", "app"))["disks"][0]["kind"] == "fixed"
         old_disk = (await lab.run("vm", "show", "app"))["disk_image"]
         assert not list(tmp_path.glob(f"converted/*/{CLAIMS_FOLDER}/*"))
         save_image(image, [[entry("new")]], Cmd=["/new"])
@@ -188,11 +189,12 @@ async def test_outage_lasts_until_all_ports_that_listened_are_back(image):
         assert restart.has_ended
 
 
-async def test_files_keep_their_modes_and_writes_until_they_change(image, tmp_path):
+async def test_files_keep_their_modes_and_writes_on_a_roomy_dynamic_disk(image, tmp_path):
     key = tmp_path / "key"
     key.write_text("secret\n")
     key.chmod(0o600)
     script = b"""
+    cat /proc/self/personality
     stat -c '%a %u %n' /srv/key /srv/new /srv/new/conf
     cat /srv/key /srv/new/conf /etc/hosts
     echo rewritten >/srv/new/next && mv /srv/new/next /srv/new/conf
@@ -204,6 +206,7 @@ async def test_files_keep_their_modes_and_writes_until_they_change(image, tmp_pa
         await lab.create_vm("app", "128MiB", container_image=image, files=files)
         await lab.expect(lambda now: now.vms["app"].state == "Offline", within_s=240)
         assert (await lab.output("app")).splitlines()[1:-1] == [
+            "00000000",  # its addresses are random
             *("600 70 /srv/key", "755 70 /srv/new", "644 70 /srv/new/conf"),
             *("secret", "first", "own"),
         ]
@@ -214,3 +217,8 @@ async def test_files_keep_their_modes_and_writes_until_they_change(image, tmp_pa
         await lab.wait_for_port("app", 81)
         read = await lab.exec("app", "/busybox cat /srv/key /srv/new/conf /server")
         assert read.stdout == f"changed\nrewritten\n{SERVER.decode()}"
+
+        free_mib = (await lab.ssh("app", "df -m /data")).stdout.split()[-3]
+        assert int(free_mib) > 2000
+        (volume,) = await lab.run("csv", "list")
+        assert volume["free_bytes"] > 1900 << 20
