@@ -2,7 +2,6 @@
 
 import _socket
 import socket
-from unittest import mock
 
 import pytest
 
@@ -73,12 +72,15 @@ def test_patch_around_ours_outlasts_one_lab_and_serves_the_next(server, lab):
     assert calls == [server]
 
 
-def test_mock_below_ours_is_called_as_before(server, lab):
-    with mock.patch("socket.socket.connect") as connect, socket.socket() as client:
-        redirects.renew()
+def test_patch_that_is_no_method_is_called_without_the_socket(server, lab):
+    calls = []
+    socket.socket.connect = calls.append
+    redirects.renew()
+
+    with socket.socket() as client:
         client.connect(("db1", GUEST_PORT))
 
-    connect.assert_called_once_with(server)
+    assert calls == [server]
 
 
 def test_lookup_gives_the_vms_address_if_the_port_is_the_same(server, lab):
