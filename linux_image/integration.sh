@@ -9,11 +9,11 @@ exec 3<>/run/integration
 # shellcheck source=/dev/null
 . /etc/requests
 
-# Sleeps for $1 fifths of a second, or until the host has a request. It raises no interrupt for that.
+# Sleeps $1 times for $2 seconds, or until the host has a request, for which it raises no interrupt.
 # A line in the pipe means that the addresses or the readiness have changed.
 wait_for_news() {
     naps=$1
-    until read -r -t 0.2 _ <&3; do
+    until read -r -t "$2" _ <&3; do
         [ $((naps -= 1)) -gt 0 ] && ! has_request || return
     done
     age=10
@@ -121,11 +121,16 @@ while :; do
     else
         ready=0 # it is shutting down
     fi
-    if [ -n "$applied" ] && expects_restore; then is_saving=1; fi
+    if [ -n "$applied" ] && [ $is_saving = 0 ] && expects_restore; then
+        zero_free_memory
+        is_saving=1
+    fi
     report
     if [ $is_saving = 1 ]; then
         await_restore
-        [ $is_saving = 0 ] || continue
+        # Once restored, leave the processor to the program, but expect a step of the clock.
+        [ $is_saving = 1 ] || wait_for_news 10 0.05
+        continue
     fi
     if has_request || [ $file_systems != thawed ]; then
         age=0
@@ -135,6 +140,6 @@ while :; do
             hwclock -u -w
             is_rtc_stale=0
         fi
-        if [ $ready = 1 ]; then wait_for_news 5; else wait_for_news 2; fi
+        if [ $ready = 1 ]; then wait_for_news 5 0.2; else wait_for_news 5 0.1; fi
     fi
 done

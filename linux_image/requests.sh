@@ -14,6 +14,17 @@ read_clock() {
     now_us=${now_us%.*}${now_us#*.}
 }
 
+# A saved state leaves out zero pages, but Linux fills the 32 MiB that it frees in a boot with 0xcc.
+# This overwrites the free memory of a small guest, so that each restore has less to copy.
+zero_free_memory() {
+    { read -r _ && read -r _ free_kb _; } </proc/meminfo
+    [ "$free_kb" -gt 32768 ] && [ "$free_kb" -lt 524288 ] || return
+    (
+        echo 1000 >/proc/self/oom_score_adj
+        exec dd if=/dev/zero of=/dev/null bs=$((free_kb - 16384))k count=1 2>/dev/null
+    )
+}
+
 # Waits up to a second for the restore of the checkpoint that is being taken, and then carries on.
 # It starts no process before it reports, because the new QEMU has yet to translate all code.
 await_restore() {

@@ -28,6 +28,9 @@ FindTraffic = Callable[[str, str], "Traffic"]
 """Returns a network's counters, given the URL of its lab's API and its name. Blocks."""
 
 POLL_INTERVAL_S = 0.1
+FIRST_POLL_INTERVAL_S = 0.02
+BACKOFF_SHARE = 0.05
+"""Most waits are short. So polls begin fast, and back off to this share of the time so far."""
 
 
 @contextlib.contextmanager
@@ -82,6 +85,7 @@ class LiveSession:
         self._find_not_applied = find_not_applied
         self.api, self.options, self.out, self.stderr = api, options, out, stderr
         self.poll_interval_s = look_every_s
+        self._began_s = self.now()
         self._presses: CtrlCCounter | None = None
 
     def for_cluster(self, cluster: str) -> "LiveSession":
@@ -110,7 +114,9 @@ class LiveSession:
         return time.time()
 
     async def sleep(self, seconds: float | None = None) -> None:
-        seconds = self.poll_interval_s if seconds is None else seconds
+        if seconds is None:
+            backoff_s = max(FIRST_POLL_INTERVAL_S, BACKOFF_SHARE * (self.now() - self._began_s))
+            seconds = min(backoff_s, self.poll_interval_s)
         if self._presses is None:
             await asyncio.sleep(seconds)
             return

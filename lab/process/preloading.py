@@ -15,6 +15,7 @@ DEFERRED_MODULES = {
     "agent": ("agent.io.program",),
     "san": ("san.io.program",),
     "lab.winrm": ("lab.winrm.io.program",),
+    "lab.commands.observers": ("lab.deploy.worker_probe",),
     "lab": (
         "lab.commands.resume",
         "lab.deploy.form_cluster",

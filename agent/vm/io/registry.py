@@ -153,8 +153,9 @@ class VmManager:
         """Allocate the VM's memory, restore any saved state, and start its worker.
 
         The filled pages are populated up front, so that copying does not wait for page faults.
-        An incoming Linux guest's QEMU is slow to start, so this does not wait for it: it starts
-        while the source connects and the pages in use are allocated.
+        A Linux guest's QEMU is slow to start, so it starts while a saved state is read. For an
+        incoming one this does not wait: it starts while the source connects and the pages in use
+        are allocated.
         """
         await self._isos.require(vm.spec.isos)
         is_saved = vm.spec.saved is not None
@@ -164,7 +165,7 @@ class VmManager:
         else:
             await self._storage.prepare(name, epoch, vm.spec)
         memory = vm.memory = await self._allocate_memory(name, vm)
-        starts_early = vm.spec.has_device_state and not (boot or is_saved)
+        starts_early = vm.spec.has_device_state and not boot
         early = await self._spawn_worker(name, vm, epoch, boot=boot) if starts_early else None
         if boot:
             machine_memory().check_room(expected_memory_bytes(vm.spec))
@@ -176,13 +177,15 @@ class VmManager:
             await self._run_pinned(vm, reading)
         elif vm.has_cached_image:
             vm.image = await self._in_thread(vm, hash_image, memory)
-        if early is not None:
+        if early is not None and not is_saved:
             early.set_holds(vm.holds, epoch)  # tells it that the memory is populated
             early.raise_if_exited()
             return
-        worker = await self._spawn_worker(name, vm, epoch, boot=boot)
+        worker = early or await self._spawn_worker(name, vm, epoch, boot=boot)
         if vm.disk is not None:
             await vm.disk.serve(worker)
+        if early is not None:
+            await early.load_device_state()
         await worker.wait_ready()
         worker.set_holds(vm.holds, epoch)
         vm.reset_rate(worker.bytes_written)

@@ -50,16 +50,18 @@ async def _run_twice(fork_server: ForkServer, tracker: str) -> None:
             worker = await VmWorker.spawn(
                 fork_server, memory, lease, config, epoch=Epoch(1), died=_ignore
             )
-            await _run_and_save(worker, LocalDisk(file.fileno(), _DISK_BYTES))
+            await _run_and_save(worker, LocalDisk(file.fileno(), _DISK_BYTES), is_saved=not boot)
 
 
-async def _run_and_save(worker: VmWorker, disk: LocalDisk) -> None:
+async def _run_and_save(worker: VmWorker, disk: LocalDisk, *, is_saved: bool) -> None:
     assert worker.ring is not None, "the VM has a disk"
     server = DiskServer(
         "trial", worker.ring, worker.doorbell_fd, worker.command_fd, _ignore, _ignore
     )
     try:
         await server.serve(disk)
+        if is_saved:
+            await worker.load_device_state()
         await worker.wait_resumed()
         worker.set_holds(Hold.OPERATOR)
         await worker.wait_quiesced()

@@ -177,6 +177,8 @@ class QemuWorker:
         address = qemu.find_ram()
         if self._config.is_incoming:  # QEMU started while the agent populated the memory
             self._poll_until(lambda: self._control.command.sequence > 1)
+        elif not self._config.boot:  # or while it read the saved state
+            self._poll_until(lambda: self._control.is_load_requested)
         qemu.map_ram(address, clip(self._shared.memory.in_use(), 0, ram_bytes // PAGE_BYTES))
         if qemu.uffd is not None:
             # QEMU passes guest pages to system calls, which must be able to wait for a missing one.
