@@ -6,6 +6,7 @@ from hvlab.errors import Failed, Inconclusive, LabError, NotSeen, Refused, Unrea
 from hvlab.faults import ArmedFault, Fault, FaultName
 from hvlab.io.experiment import run_experiment
 from hvlab.lab import Lab
+from hvlab.named_clients import NamedClient
 from hvlab.remoting import (
     CommandFailed,
     CommandResult,
@@ -52,6 +53,7 @@ __all__ = [
     "Lab",
     "LabError",
     "Migration",
+    "NamedClient",
     "Network",
     "Node",
     "NotSeen",

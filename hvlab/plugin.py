@@ -41,10 +41,28 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         choices=("tcg", "kvm"),
         help="how Linux guests run in every lab whose topology does not say: emulated or under KVM",
     )
+    parser.getgroup("hvlab").addoption(
+        "--hvlab-client",
+        metavar="NAME",
+        help="run the tests as a client of this name on the network of each lab's Linux guests; "
+        "they then reach nothing outside their labs",
+    )
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
+    if name := getattr(early_config.known_args_namespace, "hvlab_client", None):
+        from hvlab._plugin.own_network import enter_own_network
+
+        enter_own_network(name)
 
 
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", MARKER)
+    if config.getoption("hvlab_client", None) and "hvlab._plugin.own_network" not in sys.modules:
+        raise pytest.UsageError(
+            "--hvlab-client needs the plugin before any conftest.py: pass -p hvlab.plugin"
+        )
     if accelerator := config.getoption("hvlab_accelerator", None):
         from hvlab._shared import ACCELERATOR_VARIABLE
 
@@ -77,9 +95,9 @@ def pytest_fixture_setup(request: pytest.FixtureRequest) -> Generator[None, obje
     _renew_redirects()
     before = {}
     if _may_have_labs():
-        from hvlab._plugin.lab_uses import fault_ids_by_lab
+        from hvlab._plugin.lab_uses import holdings_by_lab
 
-        before = fault_ids_by_lab()
+        before = holdings_by_lab()
     value = yield
     if _may_have_labs():
         from hvlab._plugin.lab_uses import after_fixture

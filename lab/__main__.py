@@ -6,6 +6,7 @@ import sys
 from cli.io import runner
 from lab.commands.forwarding import (
     console_at,
+    is_for_named_client,
     needs_default_lab,
     no_api_remedy,
     not_applied_at,
@@ -18,7 +19,8 @@ from lab.commands.program import program_to_run
 
 def main() -> None:
     args = sys.argv[1:]
-    if needs_default_lab(args) and (container := console_at(os.environ.get("HVLAB_API", ""))):
+    container = console_at(os.environ.get("HVLAB_API", "")) if needs_default_lab(args) else None
+    if container and not is_for_named_client(container, args):
         sys.exit(run_in_console(container, args))
     live = runner.LiveRunner(
         find_api,

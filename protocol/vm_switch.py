@@ -2,13 +2,15 @@
 
 A worker has two links to the switch: TCP for Ethernet frames, and a UNIX socket for the serial
 console. Both carry the same messages. A terminal uses the UNIX socket too, and starts with `Watch`.
+So does a named client for its frames, and starts with `ClientOf`.
 """
 
 import json
 import struct
 from collections.abc import Iterator
 from dataclasses import dataclass
-from ipaddress import IPv4Address
+from ipaddress import IPv4Address, IPv4Network
+from typing import get_args
 
 from protocol.errors import BadFrame
 from protocol.guest_ports import BUILT_IN_FORWARDS, Forward
@@ -21,6 +23,12 @@ CONTROL_SOCKET = "vm-switch.control.sock"
 
 GUEST_REQUESTS = "guest-requests.json"
 """Also beside that socket. See `agent/vm/qemu/requests.py`."""
+
+GUEST_SUBNET = IPv4Network("10.127.0.0/16")
+"""The link of the guests, where the addresses of their VMs are in 127/8."""
+
+CLIENT_NAME_SERVER = str(GUEST_SUBNET[1])
+"""The switch answers the lookups of named clients at this address, on every fabric."""
 
 _HEADER = struct.Struct(">BH")
 
@@ -100,8 +108,22 @@ class Unread:
     payload: bytes
 
 
-SwitchMessage = Data | Unread | Attach | Renew | Detach | Watch
-_KINDS: tuple[type[SwitchMessage], ...] = (Data, Unread, Attach, Renew, Detach, Watch)
+@dataclass(frozen=True, slots=True)
+class ClientOf:
+    """The `Attach` that follows is that of a named client on this network."""
+
+    network: str
+
+
+@dataclass(frozen=True, slots=True)
+class Guests:
+    """Tells a named client the addresses of the VMs, with the ports that only a gateway has."""
+
+    forwarded_ports: tuple[tuple[str, tuple[int, ...]], ...]
+
+
+SwitchMessage = Data | Unread | Attach | Renew | Detach | Watch | ClientOf | Guests
+_KINDS: tuple[type[SwitchMessage], ...] = get_args(SwitchMessage)
 
 
 def encode(message: SwitchMessage) -> bytes:

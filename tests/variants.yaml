@@ -122,6 +122,11 @@ tests/live/manual/test_postgres_example.py:
 tests/live/manual/test_redis_example.py:
   - "*"
 
+# The same clients, beside the VMs of another fabric, and in the workers of pytest-xdist.
+tests/live/linux/test_named_clients.py:
+  - "*[netns]"
+  - "*[workers]"
+
 # The same calls, through the forwarders of another fabric.
 tests/live/linux/test_linux_addresses.py:
   - "*[netns]"

@@ -2,6 +2,8 @@
 
 import contextlib
 import tempfile
+from collections.abc import Set
+from dataclasses import dataclass
 from pathlib import Path
 from weakref import WeakKeyDictionary
 
@@ -10,6 +12,7 @@ import pytest
 from hvlab.errors import is_expected
 from hvlab.lab import Lab, lifetime_of
 from hvlab.lab._lifetime import OPEN, Lifetime
+from hvlab.named_clients import NamedClient
 
 __tracebackhide__ = is_expected
 
@@ -50,16 +53,26 @@ def _own_labs_of(item: pytest.Item) -> list[Lifetime]:
     return [lab for lab in labs_of(item) if not lab.is_of_plugin]
 
 
-def fault_ids_by_lab() -> dict[Lifetime, set[int]]:
-    return {lab: lab.faults.ids() for lab in OPEN}
+@dataclass(frozen=True, slots=True)
+class Holdings:
+    """What a lab has that would end with a test."""
+
+    fault_ids: Set[int] = frozenset()
+    clients: Set[NamedClient] = frozenset()
 
 
-def after_fixture(request: pytest.FixtureRequest, before: dict[Lifetime, set[int]]) -> None:
-    """Record the labs and faults that a fixture has added to `before`, from `fault_ids_by_lab`."""
+def holdings_by_lab() -> dict[Lifetime, Holdings]:
+    return {lab: Holdings(lab.faults.ids(), set(lab.clients.all)) for lab in OPEN}
+
+
+def after_fixture(request: pytest.FixtureRequest, before: dict[Lifetime, Holdings]) -> None:
+    """Record what a fixture has added to `before`, from `holdings_by_lab`."""
     fixtures = _fixtures(request.config)
     for lab in list(OPEN):
         if request.scope != "function":
-            lab.faults.shared_ids |= lab.faults.ids() - before.get(lab, set())
+            earlier = before.get(lab, Holdings())
+            lab.faults.shared_ids |= lab.faults.ids() - earlier.fault_ids
+            lab.clients.shared |= set(lab.clients.all) - earlier.clients
         if lab not in before and lab not in fixtures:
             fixtures[lab] = request.fixturename or ""
             with contextlib.suppress(pytest.FixtureLookupError):  # -p no:tmpdir

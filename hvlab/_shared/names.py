@@ -25,23 +25,26 @@ from protocol.client.io.calls import read_calls
 from protocol.client.io.container_images import convert_image
 from protocol.client.io.http import Transport
 from protocol.client.io.journal import JournalReader
+from protocol.client.io.named_clients import client_command
 from protocol.client.io.program_files import pack_files
 from protocol.client.io.site import Site, find_site
+from protocol.client.named_clients import ClientEntry
 from protocol.error_codes import ErrorCode
 from protocol.event_ids import EventId
 from protocol.failure_causes import PROGRAM_EXITED
 from protocol.guest_ports import SERVICES
-from protocol.io import timeouts
+from protocol.io import private_network, timeouts
 from protocol.io.owner_gate import LOSS_TAG, REFUSAL_TAG
 from protocol.io.packages import ACCELERATOR_VARIABLE, child_environment
 from protocol.io.port_holders import is_held_by_host
 from protocol.io.processes import PipedChild, kill_group, start_child
 from protocol.version import VERSION
-from protocol.vm_switch import guest_address, host_label
+from protocol.vm_switch import CLIENT_NAME_SERVER, guest_address, host_label
 
 __all__ = [
     "ACCELERATOR_VARIABLE",
     "BATCH",
+    "CLIENT_NAME_SERVER",
     "ERRORS",
     "HVLAB",
     "LOSS_TAG",
@@ -52,6 +55,7 @@ __all__ = [
     "VERSION",
     "ApiClient",
     "Call",
+    "ClientEntry",
     "Command",
     "CommandPool",
     "ErrorCode",
@@ -69,6 +73,7 @@ __all__ = [
     "Transport",
     "Unreachable",
     "child_environment",
+    "client_command",
     "convert_image",
     "find_site",
     "guest_address",
@@ -77,6 +82,7 @@ __all__ = [
     "is_held_by_host",
     "kill_group",
     "pack_files",
+    "private_network",
     "read_calls",
     "start_child",
     "timeouts",

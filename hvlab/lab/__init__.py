@@ -22,6 +22,7 @@ from hvlab.lab._guests import LabGuests
 from hvlab.lab._lifetime import OPEN, Lifetime
 from hvlab.lab._scripts import LabScripts
 from hvlab.lab._vms import LabVms
+from hvlab.named_clients import LabClients
 from hvlab.remoting import WinrmEndpoint
 
 __tracebackhide__ = is_expected
@@ -124,12 +125,29 @@ class Lab(LabVms, LabFaults, LabGuests, LabScripts):
 
     def _start(self) -> None:
         is_external = self._connection.is_external
+        if LabClients.name_of_this_process:
+            self._check_may_have_this_process()
         started = self._connection.connect() if is_external else self._bring_up()
         self.nodes = tuple(node["name"] for node in started["nodes"])
         if not is_external and "winrm" in started:
             self.endpoints = _endpoints(started["winrm"])
+        if LabClients.name_of_this_process:
+            site = self._connection.find_site()
+            self._lifetime.clients.add_this_process(site, self.api)
         self._lifetime.check.begin()
         OPEN.append(self._lifetime)
+
+    def _check_may_have_this_process(self) -> None:
+        if not self._connection.has_folder or self._fabric not in (None, "loopback"):
+            raise Refused(
+                "under --hvlab-client, a test reaches only labs that it starts on the loopback "
+                "fabric: leave the option out, and run the client with Lab.add_client"
+            )
+        if any(other.clients.has_this_process for other in OPEN):
+            raise Refused(
+                "under --hvlab-client, a test is the client of one lab at a time, and another "
+                "still runs: end that first, or run these tests apart from those of its fixture"
+            )
 
     def _bring_up(self) -> Mapping[str, Any]:
         with tempfile.NamedTemporaryFile("w", suffix=".yaml") as file:

@@ -52,6 +52,7 @@ class LabBase:
         count = 3 if nodes is None else nodes
         names = (f"node{number}: {{memory: 1GiB}}" for number in range(1, count + 1))
         self._topology = os.fspath(topology or OF_NODES.format(nodes=", ".join(names)))
+        self._fabric = fabric
         self._options = as_flags(
             dict(personality=personality, strict=strict, fabric=fabric, relay=relay, winrm=winrm)
         )

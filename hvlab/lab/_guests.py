@@ -1,11 +1,12 @@
 """The methods of `Lab` that reach into a Linux guest: its commands, output and ports."""
 
 import contextlib
+import socket
 from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Any
 
-from hvlab._shared import in_thread
+from hvlab._shared import SERVICES, host_label, in_thread
 from hvlab.errors import Refused, is_expected
 from hvlab.io import redirects
 from hvlab.io.guest_ports import PortProbe, find_port
@@ -14,6 +15,7 @@ from hvlab.io.program_output import read_output, require_program
 from hvlab.io.ssh import run_ssh
 from hvlab.lab._base import LabBase
 from hvlab.lab._port_wait import PortWait
+from hvlab.named_clients import NamedClient
 from hvlab.remoting import CommandFailed, CommandResult
 from hvlab.state import Vm, read
 
@@ -122,10 +124,31 @@ class LabGuests(LabBase):
             await waiting.wait(within_s)
         finally:
             probe.end()
+        if self._lifetime.clients.has_this_process:
+            announced = await in_thread(lambda: socket.gethostbyname(host_label(row["name"])))
+            return announced, SERVICES.get(key) or int(key)
         return await in_thread(lambda: self._reach(vm, row["ports"][key]))
 
     def _reach(self, vm: str, endpoint: str) -> tuple[str, int]:
         return self._forwards.reach(self._connection.find_site(), vm, endpoint)
+
+    async def add_client(self, name: str, *, image: str = "") -> NamedClient:
+        """Add a machine to the network of the Linux VMs, on which any program can be their client.
+
+        It has its own address, resolves the VMs' names, and reaches nothing outside the lab. Link
+        faults take its name as they take a VM's. It ends with the test, or with the lab if a
+        fixture of a wider scope has added it. In a Compose lab, its programs come from `image`.
+
+        ```python
+        app = await lab.add_client("app")
+        await lab.fault("partition", "db1,app db2,db3")
+        assert (await app.run("redis-cli -h db1 ping")).stdout.strip() == "PONG"
+        ```
+        """
+        site = await in_thread(self._connection.find_site)
+        apis = ",".join(self.apis)
+        client = await in_thread(lambda: self._lifetime.clients.add(name, site, apis, image))
+        return self._lifetime.calls.watch(client)
 
     async def redirect_clients(self) -> None:
         """Let this process reach the Linux VMs by the names and addresses that their guests use.

@@ -1,4 +1,4 @@
-"""What begins and ends with each test of a lab: its check, calls, faults, output and reset.
+"""What begins and ends with each test of a lab: its check, calls, faults, clients and reset.
 
 A lab has one `Lifetime`. The pytest plugin calls `begin_test`, `judge_test` and `end_test` on it,
 and knows nothing else of the lab. Without pytest, the lab's whole life is one test.
@@ -29,6 +29,7 @@ from hvlab.lab._baseline import (
 from hvlab.lab._check import Check
 from hvlab.lab._connection import Connection
 from hvlab.lab._unawaited import UnawaitedCalls
+from hvlab.named_clients import LabClients
 
 __tracebackhide__ = is_expected
 
@@ -55,6 +56,7 @@ class Lifetime:
         self.migrations: set[int] = set()
         """The attempts that a call has started, and whose end it has not seen."""
 
+        self.clients = LabClients()
         self.faults = HeldFaults()
         self.injected: list[Fault] = []
         """The handles of the faults that need no process."""
@@ -103,10 +105,12 @@ class Lifetime:
 
     @property
     def needs_recovery(self) -> bool:
-        return self._is_used and (self._baseline is not None or self.has_pending_calls)
+        has_leftovers = self.has_pending_calls or bool(set(self.clients.all) - self.clients.shared)
+        return self._is_used and (self._baseline is not None or has_leftovers)
 
     def begin_test(self) -> None:
         """Let the lab recover from the last test. If it cannot, `reset_error` says why."""
+        self.clients.end_test()  # not earlier: a fixture's teardown may still use its client
         healed_ids = self._healed_ids
         self._healed_ids = []
         self._is_used = False
@@ -222,6 +226,7 @@ class Lifetime:
 
         `members` are the nodes that it had before the test.
         """
+        self.clients.end_test()
         if self.faults.active or self.has_pending_calls:
             return False
         try:
@@ -250,9 +255,10 @@ class Lifetime:
             self.connection.find_site().ask("fault", "heal", *(f"--id={each}" for each in ids))
 
     def abandon(self) -> None:
-        """End the armed faults and the checker without their verdicts."""
+        """End the armed faults, the clients and the checker, without verdicts."""
         self.calls.forget()
         self.faults.abandon()
+        self.clients.end()
         self.check.abandon()
 
 

@@ -16,7 +16,7 @@ from cli.io.runner import Program, invoke
 from cli.session import Json, examples
 from lab.commands.labs import ReapingRunner
 from lab.commands.program import program
-from lab.commands.replies import print_reply
+from lab.process.replies import print_reply
 from protocol.io.fork_server import use_fork_server
 from protocol.io.text_file import read_input_line
 

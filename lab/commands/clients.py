@@ -7,6 +7,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import asdict
 from enum import StrEnum
 from functools import partial
+from http import HTTPStatus
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, NoReturn
 
@@ -15,7 +16,7 @@ import typer
 from cli.commands.vm import Name
 from cli.commands.vm import vm as vm_group
 from cli.docker_commands import NeedsEngine, compose_command
-from cli.errors import EXIT_FAILED, EXIT_OK
+from cli.errors import EXIT_FAILED, EXIT_OK, RequestRefused, UsageError
 from cli.io.client import Client as Api
 from cli.io.runner import run
 from cli.session import Json, Lab, examples
@@ -29,7 +30,7 @@ from lab.commands.labs import (
     reach_lab,
 )
 from lab.common.errors import LabError
-from lab.net.clients.access import VmAccess, find_access
+from lab.net.clients.access import VmAccess, find_access, with_address
 from lab.net.fabric.switch_config import container_folder
 from lab.process.clock import to_timestamp
 from lab.process.home import LabRecord
@@ -40,7 +41,6 @@ if TYPE_CHECKING:
 
 CONNECTIONS_MAX = 1000
 MAX_ERRORS_SHOWN = 3
-ADDRESS_PLACEHOLDER = "{}"
 Data = dict[str, Any]
 
 
@@ -52,16 +52,35 @@ class Protocol(StrEnum):
 
 def client(
     vm: Annotated[
-        str, typer.Argument(metavar="VM", help="Name of a VM created with --workload service.")
+        str,
+        typer.Argument(
+            metavar="VM",
+            help="A VM that serves clients. With a program, it may also be a named client that "
+            "runs already.",
+        ),
     ],
     argv: Annotated[
         list[str] | None,
         typer.Argument(
             metavar="[-- PROGRAM ARG...]",
             help="Run this program on the clients' network instead of the built-in clients. {} "
-            "stands for the VM's address. On the loopback fabric, port 80 is at 8080.",
+            "stands for the VM. On the loopback fabric, port 80 is at 8080, except for a named "
+            "client.",
         ),
     ] = None,
+    client_name: Annotated[
+        str,
+        typer.Option(
+            "--as",
+            metavar="NAME",
+            help="Run the program as a machine of this name on the network of the Linux VMs. It "
+            "knows their names, reaches nothing outside the lab, and can be the target of a fault.",
+        ),
+    ] = "",
+    image: Annotated[
+        str,
+        typer.Option(help="In a Compose lab, the named client's image. Default: that of the lab."),
+    ] = "",
     connections: Annotated[
         int, typer.Option(min=1, max=CONNECTIONS_MAX, help="Number of concurrent clients.")
     ] = 1,
@@ -79,12 +98,27 @@ def client(
     Migrate the VM meanwhile to see that connections survive, and to compare the gap with the
     migration's blackout.
     """
+    if (client_name and not argv) or (image and not client_name):
+        raise UsageError("expected VM --as NAME -- PROGRAM, with any --image before the program")
+    if argv:
+        from lab.commands import named_clients  # deferred: the other commands do without it
+
+        if client_name:
+            raise typer.Exit(named_clients.run_as_new_client(name, vm, client_name, image, argv))
+        named_clients.exec_if_client(name, vm, argv)
     record = reach_lab(name)
     if argv:
-        access = run(find_access(record, find_api(name), vm))
-        exec_in_namespace(
-            access.host, [arg.replace(ADDRESS_PLACEHOLDER, access.address) for arg in argv]
-        )
+        try:
+            access = run(find_access(record, find_api(name), vm))
+        except RequestRefused as error:
+            if error.status != HTTPStatus.NOT_FOUND:
+                raise
+            raise LabError(
+                f"there is no VM and no running client {vm!r}: see hvlab vm list, or start the "
+                "client with hvlab client VM --as NAME -- PROGRAM",
+                error.code,
+            ) from None
+        exec_in_namespace(access.host, with_address(argv, access.address))
     note = progress_printer(as_json)
     result = run(run_clients(record, find_api(name), vm, connections, seconds, protocol, note))
     for outage in result["outages"]:

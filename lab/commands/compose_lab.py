@@ -14,7 +14,6 @@ from pathlib import Path
 from typing import Any
 
 from cli.io.runner import run
-from lab.commands.replies import print_failure, print_reply
 from lab.common.errors import LabError
 from lab.containers.compose_file import CONSOLE
 from lab.containers.published import console_url
@@ -24,6 +23,7 @@ from lab.net.compose.docker import (
 )
 from lab.net.fabric.layout import DEFAULT_PORTS
 from lab.process.interrupts import interrupt_on_termination, uninterrupted
+from lab.process.replies import print_failure, print_reply
 from lab.topology.topology import Topology, find_topology
 
 

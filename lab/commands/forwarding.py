@@ -32,6 +32,19 @@ def needs_default_lab(args: Sequence[str]) -> bool:
     return any(own[: len(command)] == command for command in COMMANDS)
 
 
+def is_for_named_client(container: str, args: Sequence[str]) -> bool:
+    """Return whether the command starts a client's container, which only the host can do."""
+    own = list(itertools.takewhile(lambda word: word != "--", args))
+    if own[0] != "client":
+        return False
+    from lab.containers.client_container import find_entry  # deferred: most commands do without it
+
+    if any(word.partition("=")[0] == "--as" for word in own):
+        return True
+    has_program = len(own) < len(args)
+    return has_program and find_entry(container, own[-1]) is not None
+
+
 def console_at(api: str) -> str | None:
     """Return the console's container, if this is the published API of a Compose lab."""
     if not api or lab_at(api) or shutil.which("docker") is None:

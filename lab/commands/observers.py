@@ -25,7 +25,6 @@ from lab.commands.clients import run_clients
 from lab.commands.guest_resets import Clocks, after_restore, before_restore, prepare_guests
 from lab.commands.labs import reach_lab
 from lab.commands.program_output import read_consoles, read_output
-from lab.commands.replies import print_failure, print_reply
 from lab.common.errors import LabError
 from lab.common.polling import Poll
 from lab.faults.guest_requests import is_up_to_date
@@ -34,6 +33,7 @@ from lab.net.fabric.switch_config import switch_folder
 from lab.net.vmswitch.control import probe_port
 from lab.process.clock import STEADY_OFFSET_S, to_timestamp
 from lab.process.home import LabRecord
+from lab.process.replies import print_failure, print_reply
 from lab.verify.checker.disruptions import Disruption, account_as_data
 from lab.verify.checker.invariants import Finding, check_record
 from lab.verify.checker.migrations import awaits_cleanup

@@ -17,11 +17,11 @@ from functools import partial
 
 from cli.io.runner import run
 from lab.commands.labs import reach_lab
-from lab.commands.replies import print_failure, print_reply
 from lab.common.errors import LabError
 from lab.net.clients.access import find_access
 from lab.net.clients.forwarding import RESET, Streams, forward
 from lab.process.namespaces import run_in_namespace
+from lab.process.replies import print_failure, print_reply
 from protocol.client.io.site import Site
 from protocol.io.peer_owner import PeerOwners
 

@@ -22,6 +22,8 @@ from lab.faults.interface import Fault
 from lab.faults.listing import ListedFault, Listing, Options
 from lab.faults.observing import LOCAL_KINDS, SAN_KINDS, local_effects, san_effects
 from lab.faults.scope import HealScope
+from lab.net.fabric.client_registry import cuts_of_ended_clients
+from lab.net.fabric.cuts import Cut
 from lab.process.home import FAULT_LIST, LabRecord, find_record, locked
 from lab.process.procfs import Process, boot_id, is_running, stat
 from lab.topology.constants import SAN
@@ -235,6 +237,9 @@ class ActiveFaults:
             for fault in listing.faults:
                 if fault.holder is not None and not is_running(fault.holder):
                     fault.holder = None
+            cuts = [effect for effect in listing.effects if isinstance(effect, Cut)]
+            if cuts_of_ended_clients(self.lab.state_dir, cuts):
+                await self._note_hits(listing)  # while these are still listed
             listing.reconcile(LOCAL_KINDS, list(local_effects(self.lab)), boottime())
             if asks_san and (observed := await san_effects(self.lab)) is not None:
                 listing.reconcile(SAN_KINDS, observed, boottime())

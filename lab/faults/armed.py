@@ -28,7 +28,7 @@ from lab.faults.operations import CallFault, OperationFault
 from lab.faults.options import OPTION_NAMES
 from lab.faults.roles import ROLES, is_role, resolve_targets
 from lab.faults.triggers import STEPS, Matches, Trigger, on_trigger
-from lab.faults.vm_targets import VM_ALTERNATIVES, fetch_linux_vms, refuse_vm
+from lab.faults.vm_targets import VM_ALTERNATIVES, fetch_switch_targets, refuse_vm
 from lab.faults.wires.faults import check_has_links
 from lab.net.fabric.layout import SUPERVISED
 from lab.process.home import LabRecord, read_record
@@ -141,7 +141,7 @@ class ArmedFault:
             return (target,)  # also a lone coordinator, which does not lead while it is paused
         if isinstance(self._sample, LinkFault) and not is_role(target):
             try:
-                vms = await fetch_linux_vms(lab, [target])
+                vms = await fetch_switch_targets(lab, [target])
             except UnknownNode as error:  # these commands exit with 1 for a wrong target
                 raise LabError(str(error)) from error
             if vms:

@@ -1,4 +1,4 @@
-"""Live faults that drop, delay or limit the packets between hosts, or between Linux VMs."""
+"""Live faults that drop, delay or limit the packets between hosts, or on the VM switch."""
 
 import asyncio
 import itertools
@@ -12,15 +12,14 @@ from lab.common.errors import LabError
 from lab.faults.effects import Effect
 from lab.faults.interface import Fault, FaultList
 from lab.faults.storage import CutSan
-from lab.faults.vm_targets import fetch_linux_vms
+from lab.faults.vm_targets import SwitchTarget, fetch_switch_targets
 from lab.faults.wires import faults as network_faults
+from lab.net.fabric.client_registry import is_client
 from lab.net.fabric.cuts import Cut, VmCut
 from lab.net.netns import records
 from lab.process.home import LabRecord
 from lab.topology.marked_yaml import did_you_mean
-from protocol.api.vms import Vm
 from protocol.naming import resolve
-from protocol.vm_switch import vm_identity
 
 Link = tuple[str, str | None]
 """A host and its peer; None stands for every peer."""
@@ -45,13 +44,13 @@ class LinkFault(Fault):
     fraction: float = 1.0
     rate_bytes_per_s: int = 0
     delay_s: float = 0.0
-    vms: Mapping[str, Vm] = field(default_factory=dict, init=False)
-    """All Linux VMs by name, if `find_vms` has found that the fault names VMs."""
+    vms: Mapping[str, SwitchTarget] = field(default_factory=dict, init=False)
+    """All Linux VMs and named clients, if `find_vms` has found that the fault names some."""
 
     async def find_vms(self) -> None:
         """Look up the names that are not those of hosts. Call it before `rules` is read."""
         names = [name for name in (*self._targets(), self.peer) if name]
-        self.vms = await fetch_linux_vms(self.lab, names)
+        self.vms = await fetch_switch_targets(self.lab, names)
 
     def _targets(self) -> Sequence[str]:
         return [self.victim]
@@ -98,15 +97,12 @@ class LinkFault(Fault):
         peer = resolve(peer, self.vms)
         if vm == peer:
             raise LabError(f"{vm} has no link to itself: name another VM, or omit --peer")
-        identities = {
-            name: vm_identity(row["folder"], row["seed"]) for name, row in self.vms.items()
-        }
         return VmCut(
-            host=self.vms[vm]["address"],
-            identity=identities[vm],
+            host=self.vms[vm].address,
+            identity=self.vms[vm].identity,
             vm=vm,
-            peer=self.vms[peer]["address"] if peer else "",
-            peer_identity=identities.get(peer, ""),
+            peer=self.vms[peer].address if peer else "",
+            peer_identity=self.vms[peer].identity if peer else "",
             peer_vm=peer,
             way=network_faults.parse_direction(self.direction),
             port=self.port or 0,
@@ -151,7 +147,8 @@ class Partition(LinkFault):
             for group in parse_groups(self.lab, self.victim)
         ]
         if len(groups) == 1:
-            everybody = list(self.vms) or [node.name for node in self.lab.nodes]
+            vms = [name for name, target in self.vms.items() if not is_client(target.identity)]
+            everybody = vms or [node.name for node in self.lab.nodes]
             groups.append([name for name in everybody if name not in groups[0]])
             if self.vms and not groups[1]:
                 raise UsageError(

@@ -1,16 +1,19 @@
-"""Finds the VMs that a fault names in place of a host."""
+"""Finds the VMs and named clients that a fault names in place of a host."""
 
 from collections.abc import Collection, Sequence
+from dataclasses import dataclass
 
 from cli.errors import CliError
 from lab.common.errors import LabError, UnknownNode
 from lab.deploy.settling import api_of
+from lab.net.fabric.client_registry import RunningClient, running_clients
 from lab.process.home import LabRecord
 from lab.topology.constants import SAN
 from lab.topology.marked_yaml import did_you_mean
 from protocol.api.vms import Vm
 from protocol.io import timeouts
 from protocol.naming import resolve
+from protocol.vm_switch import vm_identity
 
 LOOKUP_TIMEOUT_S = 10.0
 
@@ -19,6 +22,14 @@ VM_ALTERNATIVES = {
     "pause": "hvlab vm pause {0}, or for a Linux VM hvlab fault pause-guest {0}",
 }
 """What to use on a VM, in place of these faults of a host."""
+
+
+@dataclass(frozen=True, slots=True)
+class SwitchTarget:
+    """A Linux VM or a named client, as the VM switch knows it."""
+
+    address: str
+    identity: str
 
 
 async def refuse_vm(
@@ -34,8 +45,8 @@ async def refuse_vm(
     raise error(f"{name} is a VM, and {fault} takes a node, a coordinator or the SAN: use {remedy}")
 
 
-async def fetch_linux_vms(lab: LabRecord, names: Sequence[str]) -> dict[str, Vm]:
-    """As `linux_vms`. The coordinator is asked only if a name is not that of a host."""
+async def fetch_switch_targets(lab: LabRecord, names: Sequence[str]) -> dict[str, SwitchTarget]:
+    """As `switch_targets`. The coordinator is asked only if a name is not that of a host."""
     hosts = [program.name for program in (*lab.nodes, *lab.coordinators, *lab.stores, *lab.sans)]
     others = [name for name in names if name not in (*hosts, "coordinator", SAN)]
     if not others:
@@ -48,17 +59,30 @@ async def fetch_linux_vms(lab: LabRecord, names: Sequence[str]) -> dict[str, Vm]
             f"lab {lab.name!r} has no host {others[0]!r}: its hosts are {', '.join(hosts)}. If "
             "that is a VM, try again when the coordinator answers"
         ) from error
-    return linux_vms(names, hosts, vms)
+    return switch_targets(names, hosts, vms, running_clients(lab.state_dir))
 
 
-def linux_vms(names: Sequence[str], hosts: Collection[str], vms: Sequence[Vm]) -> dict[str, Vm]:
-    """Return by name all Linux VMs that have an address, or none if the fault is not about VMs.
+def switch_targets(
+    names: Sequence[str],
+    hosts: Collection[str],
+    vms: Sequence[Vm],
+    clients: Sequence[RunningClient] = (),
+) -> dict[str, SwitchTarget]:
+    """Return by name the clients and the Linux VMs with an address, or none for a fault of hosts.
 
-    A host hides a VM of the same name. Raises LabError for a name that cannot be a target.
+    A host hides a VM of the same name, and a VM a client. Raises LabError for a name that cannot be
+    a target.
     """
     guests = {vm["name"]: vm["guest"] for vm in vms}
-    targets = {vm["name"]: vm for vm in vms if vm["guest"] == "linux" and vm["address"]}
-    named = [resolve(name, guests) for name in names if name not in hosts]
+    targets = {
+        vm["name"]: SwitchTarget(vm["address"], vm_identity(vm["folder"], vm["seed"]))
+        for vm in vms
+        if vm["guest"] == "linux" and vm["address"]
+    }
+    for client in clients:
+        if resolve(client.name, guests) not in guests:
+            targets[client.name] = SwitchTarget(client.address, client.identity)
+    named = [resolve(name, [*guests, *targets]) for name in names if name not in hosts]
     for name in named:
         if name in targets:
             continue
@@ -71,11 +95,12 @@ def linux_vms(names: Sequence[str], hosts: Collection[str], vms: Sequence[Vm]) -
             )
         if targets:  # otherwise the fault refuses it as an unknown host
             hint = did_you_mean(name, [*hosts, *targets])
-            raise UnknownNode(f"unknown host or Linux VM {name!r}: {hint}")
+            raise UnknownNode(f"unknown host, Linux VM or running client {name!r}: {hint}")
     if not named or not targets:
         return {}
     if named_hosts := [name for name in names if name in hosts]:
         raise UnknownNode(
-            f"{named_hosts[0]} is a host and {named[0]} is a VM: name only hosts, or only VMs"
+            f"{named_hosts[0]} is a host and {named[0]} is not: name only hosts, or only VMs and "
+            "clients"
         )
     return targets

@@ -13,13 +13,14 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import TypeVar
 
+from protocol.io.private_network import CAP_NET_ADMIN, CAP_SYS_ADMIN, CLONE_NEWNET
+
 Result = TypeVar("Result")
 
 FOLDER = Path("/run/netns")
 """The machine-wide folder of named namespaces."""
 
-CLONE_NEWNET = 0x40000000
-REQUIRED_CAPABILITIES = {"CAP_NET_ADMIN": 12, "CAP_SYS_ADMIN": 21}
+REQUIRED_CAPABILITIES = {"CAP_NET_ADMIN": CAP_NET_ADMIN, "CAP_SYS_ADMIN": CAP_SYS_ADMIN}
 """The capabilities that this fabric needs, with their bit numbers."""
 
 

@@ -42,6 +42,7 @@ PROGRAM_GROUPS = (
     ("agent", "san"),
     (
         "lab",
+        "lab.commands.client_holder",
         "lab.commands.observers",
         "lab.commands.port_forward",
         "lab.deploy.etcd_proxy",

@@ -7,6 +7,12 @@ NOBODY = 65534
 READ_ONLY = "+dac_read_search"
 """The one capability that is kept, because Python and pwsh may be installed in root's home."""
 
+WITHOUT_CAPABILITIES = ["unshare", "--map-user=1000", "--map-group=1000"]
+"""An ordinary user who owns root's files, for a program that enters a user namespace of its own.
+
+There it would lose the capability that `unprivileged` keeps.
+"""
+
 
 def unprivileged(home: Path) -> list[str]:
     """Return the prefix for a command line, and give its user the folder `home`."""

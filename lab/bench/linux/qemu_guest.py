@@ -25,13 +25,13 @@ from lab.bench.qemu.guests import can_use_own_network
 from lab.bench.qemu.qmp import QemuConfig
 from lab.common.polling import until
 from lab.net.vmswitch import dhcp
-from lab.net.vmswitch.io.gateway import GUEST_SUBNET, Gateway
+from lab.net.vmswitch.io.gateway import Gateway
 from linux_image.io.cache import LinuxImage
 from protocol.guest_ports import BUILT_IN_FORWARDS, SERVICES
 from protocol.io import timeouts
 from protocol.io.kernel import die_with_parent
 from protocol.names import PAGE_BYTES, Fill, LinuxGuest, VmSpec
-from protocol.vm_switch import guest_address, mac_address
+from protocol.vm_switch import GUEST_SUBNET, guest_address, mac_address
 from protocol.workload import LINUX_WORKLOAD
 
 _FRAME_BYTES_MAX = 65536

@@ -1,6 +1,6 @@
 """Finds a VM's address and the network namespace from which clients can reach it."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from ipaddress import ip_address, ip_network
 from typing import Any
@@ -55,3 +55,8 @@ def _client_namespace(record: LabRecord, networks: list[Data], address: str) -> 
         if vm_networks & set(coordinator.addresses):
             return coordinator.namespace
     raise LabError(f"clients connect from a coordinator, but none is on the network of {address}")
+
+
+def with_address(argv: Sequence[str], address: str) -> list[str]:
+    """Return a client program's arguments, with a VM's address in place of each `{}`."""
+    return [argument.replace("{}", address) for argument in argv]

@@ -100,7 +100,7 @@ class Cut:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class VmCut(Cut):
-    """A cut of all adapters of a Linux VM. The VM switch applies it, and no fabric sees it.
+    """A cut of all adapters of a Linux VM or a named client. Only the VM switch applies it.
 
     `host` and `peer` are the addresses of VMs, which a migration or a rename does not change.
     """

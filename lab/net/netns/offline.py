@@ -1,12 +1,10 @@
 """Takes the network away from this process and its children, apart from a loopback of their own."""
 
-import ctypes
 import os
 
 import psutil
 
-from lab.net.netns.rootless import CLONE_NEWUSER, enable_loopback, map_ids
-from lab.process.namespaces import CLONE_NEWNET, run_in_thread
+from protocol.io.private_network import CLONE_NEWNET, enter_namespaces
 
 
 def can_be_offline() -> bool:
@@ -41,12 +39,8 @@ def _may_enter_namespace() -> bool:
 
 
 def _enter_namespace() -> bool:
-    user, group = os.geteuid(), os.getegid()
-    libc = ctypes.CDLL(None, use_errno=True)
-    # Root needs no user namespace, in which it would lose access to the files of other users.
-    if libc.unshare(CLONE_NEWNET):
-        if libc.unshare(CLONE_NEWUSER | CLONE_NEWNET):
-            return False
-        map_ids(f"{user} {user} 1", f"{group} {group} 1")
-    run_in_thread(enable_loopback)  # pyroute2 has an event loop of its own
+    try:
+        enter_namespaces(CLONE_NEWNET)
+    except OSError:
+        return False
     return True

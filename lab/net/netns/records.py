@@ -15,6 +15,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from agent.network.io.carrier import write_no_carrier
+from lab.net.fabric.client_registry import cuts_of_ended_clients
 from lab.net.fabric.cuts import Cut, host_cuts
 from lab.net.netns.naming import Names
 from lab.process.home import Home
@@ -80,10 +81,12 @@ def cuts(state_dir: Path) -> tuple[Cut, ...]:
 
 
 def all_cuts(state_dir: Path) -> tuple[Cut, ...]:
-    """Return the active link faults of hosts and of VMs."""
+    """Return the active link faults of hosts, VMs and named clients."""
     with contextlib.suppress(FileNotFoundError):
         text = (state_dir / "cuts.json").read_text(encoding="utf-8")
-        return tuple(Cut.from_dict(data) for data in json.loads(text))
+        recorded = [Cut.from_dict(data) for data in json.loads(text)]
+        ended = cuts_of_ended_clients(state_dir, recorded)
+        return tuple(cut for cut in recorded if cut not in ended)
     return ()
 
 

@@ -11,18 +11,23 @@ from pathlib import Path
 
 from lab.common.errors import LabError
 from lab.process.home import LabRecord
-from lab.process.namespaces import CLONE_NEWNET, FOLDER, run_in_thread
+from lab.process.namespaces import FOLDER
 from lab.process.procfs import is_running
+from protocol.io import private_network
+from protocol.io.private_network import (
+    CLONE_NEWNET,
+    CLONE_NEWNS,
+    CLONE_NEWUSER,
+    enable_loopback,
+    map_ids,
+)
 
-CLONE_NEWNS, CLONE_NEWUSER = 0x00020000, 0x10000000
 MS_REC, MS_PRIVATE = 0x4000, 0x40000
 OUTSIDE = FOLDER / "outside"
 """The network namespace that stands in for the host."""
 
 REMEDY = (
-    "allow unprivileged user namespaces (on Ubuntu, with the sysctl "
-    "kernel.apparmor_restrict_unprivileged_userns=0), start the lab as root without --rootless, "
-    "or use --fabric loopback"
+    f"{private_network.REMEDY}, start the lab as root without --rootless, or use --fabric loopback"
 )
 
 
@@ -32,33 +37,24 @@ def create_user_namespace() -> None:
     libc = ctypes.CDLL(None, use_errno=True)
     if libc.unshare(CLONE_NEWUSER | CLONE_NEWNS | CLONE_NEWNET):
         raise _not_permitted(f"cannot create a user namespace ({os.strerror(ctypes.get_errno())})")
-    map_ids(f"0 {user} 1", f"0 {group} 1")
+    try:
+        map_ids(f"0 {user} 1", f"0 {group} 1")
+    except OSError as exc:
+        raise _not_permitted(f"cannot become root in a user namespace ({exc.strerror})") from exc
     _mount(libc, b"none", b"/", None, MS_REC | MS_PRIVATE)
     _mount(libc, b"hvlab", b"/run", b"tmpfs", 0)
     FOLDER.mkdir()
+    if (resolver := Path("/etc/resolv.conf").resolve()).is_relative_to("/run"):
+        resolver.parent.mkdir(parents=True, exist_ok=True)
+        resolver.touch()  # a named client mounts its own over it
     from pyroute2 import netns
 
     netns.attach(OUTSIDE.name, "self")
-    run_in_thread(enable_loopback)
-
-
-def map_ids(users: str, groups: str) -> None:
-    """Write the id maps of the user namespace that this process has just created."""
-    _write_proc("setgroups", "deny")
-    _write_proc("uid_map", users)
-    _write_proc("gid_map", groups)
+    enable_loopback()  # the etcd members run in this namespace
 
 
 def _not_permitted(problem: str) -> LabError:
     return LabError(f"{problem}: {REMEDY}")
-
-
-def enable_loopback() -> None:
-    """The etcd members run in this namespace, and reach each other through its loopback."""
-    from pyroute2 import IPRoute
-
-    with IPRoute() as kernel:
-        kernel.link("set", ifname="lo", state="up")
 
 
 def join(record: LabRecord) -> None:
@@ -99,15 +95,6 @@ def _enter(path: Path, kind: int, record: LabRecord) -> None:
             )
     finally:
         os.close(file)
-
-
-def _write_proc(file: str, content: str) -> None:
-    try:
-        Path(f"/proc/self/{file}").write_text(content, encoding="ascii")
-    except OSError as exc:
-        raise _not_permitted(
-            f"cannot become root in a user namespace ({file}: {exc.strerror})"
-        ) from exc
 
 
 def _mount(libc: ctypes.CDLL, source: bytes, target: bytes, kind: bytes | None, flags: int) -> None:

@@ -19,12 +19,16 @@ from lab.topology.networks import TrafficClass
 
 @dataclass(frozen=True, slots=True)
 class Station:
-    """The address of a VM, and the node on which it runs now."""
+    """The address of a VM, and the node on which it runs now. A client has no node."""
 
     address: str
     node: str
     identity: str = ""
     """Empty until a worker has attached. Then the address has to do."""
+
+    @property
+    def is_client(self) -> bool:
+        return not self.node
 
     def is_vm(self, address: str, identity: str) -> bool:
         return self.address == address and self.identity in ("", identity)
@@ -77,7 +81,7 @@ class _Rule:
             return not transit.is_probe and is_with_peer and near.is_vm(cut.host, cut.identity)
         if far.node == near.node or cut.network != transit.network:
             return False
-        if cut.slowdown and far == CLIENTS:
+        if cut.slowdown and far.is_client:
             return False  # the fabric slows the tunnel
         if cut.slowdown and not (cut.peer or cut.port) and cut.network == transit.tunnel_network:
             return False  # likewise

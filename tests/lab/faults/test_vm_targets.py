@@ -6,10 +6,12 @@ from cli.errors import UsageError
 from lab.common.errors import LabError
 from lab.faults.active import ActiveFaults
 from lab.faults.network import LinkFault, Partition
-from lab.faults.vm_targets import linux_vms
+from lab.faults.vm_targets import SwitchTarget, switch_targets
+from lab.net.fabric.client_registry import register, running_clients
 from lab.net.fabric.cuts import describe_cut
 from lab.net.netns import records
 from lab.process.home import LabRecord
+from protocol.client.named_clients import ClientEntry
 
 HOSTS = ["node1", "node2"]
 ADDRESSES = {"db1": "10.0.1.254", "db2": "10.0.1.253", "db3": "10.0.1.252"}
@@ -17,6 +19,7 @@ LINUX = {
     name: {"name": name, "guest": "linux", "address": address, "folder": name, "seed": 1}
     for name, address in ADDRESSES.items()
 }
+TARGETS = {name: SwitchTarget(address, f"{name}/1") for name, address in ADDRESSES.items()}
 VMS = [
     *LINUX.values(),
     {"name": "web", "guest": "synthetic", "address": "10.0.1.251"},
@@ -39,16 +42,16 @@ def lab(request, tmp_path):
 
 
 def on_vms(fault):
-    fault.vms = LINUX
+    fault.vms = TARGETS
     return fault
 
 
 def test_vm_is_found_in_any_case():
-    assert linux_vms(["DB1"], HOSTS, VMS) == LINUX
+    assert switch_targets(["DB1"], HOSTS, VMS) == TARGETS
 
 
 def test_host_hides_a_vm_of_its_name():
-    assert linux_vms(["node2"], HOSTS, VMS) == {}
+    assert switch_targets(["node2"], HOSTS, VMS) == {}
 
 
 @pytest.mark.parametrize(
@@ -62,7 +65,7 @@ def test_host_hides_a_vm_of_its_name():
 )
 def test_wrong_target_is_refused_with_a_remedy(names, remedy):
     with pytest.raises(LabError, match=remedy):
-        linux_vms(names, HOSTS, VMS)
+        switch_targets(names, HOSTS, VMS)
 
 
 def test_single_group_is_cut_off_from_the_other_linux_vms(lab):
@@ -97,3 +100,47 @@ async def test_faults_need_no_relay_and_are_healed_one_by_one(lab):
     assert records.all_cuts(lab.state_dir) == older.rules
     assert records.cuts(lab.state_dir) == ()
     assert not await active.has_hit(older_id)
+
+
+def client(lab, name):
+    return register(lab.state_dir, name, ["10.0.1.128", "10.0.1.127"], ClientEntry())
+
+
+def with_clients(fault):
+    fault.vms = switch_targets(["db1"], HOSTS, VMS, running_clients(fault.lab.state_dir))
+    return fault
+
+
+def test_client_is_on_one_side_of_a_partition(lab):
+    with client(lab, "left"):
+        rules = with_clients(Partition(lab, "db1,LEFT db2")).rules
+
+    assert list(map(describe_cut, rules)) == ["db1 with db2", "left with db2"]
+
+
+def test_single_group_leaves_the_other_clients_connected(lab):
+    with client(lab, "left"):
+        rules = with_clients(Partition(lab, "db1")).rules
+
+    assert list(map(describe_cut, rules)) == ["db1 with db2", "db1 with db3"]
+
+
+def test_vm_hides_a_client_of_its_name(lab):
+    with client(lab, "DB1"):
+        assert with_clients(LinkFault(lab, "db1")).vms == TARGETS
+
+
+async def test_faults_of_a_client_end_with_it(lab):
+    faults = ActiveFaults(lab)
+    with client(lab, "left"):
+        await faults.inject("isolate", "left", [with_clients(LinkFault(lab, "left"))])
+        partition = with_clients(Partition(lab, "db1,left db2"))
+        await faults.inject("partition", "db1,left db2", [partition])
+
+    with client(lab, "left"):  # it has the same address
+        listing = await faults.current()
+        rules = records.all_cuts(lab.state_dir)
+
+    assert [fault.name for fault in listing.faults] == ["partition"]
+    assert list(map(describe_cut, rules)) == ["db1 with db2"]
+    assert listing.history[-1]["change"] == "ended"

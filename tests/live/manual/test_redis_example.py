@@ -13,7 +13,7 @@ from tests.live.wires import needs_rights
 from tests.support.container_images import folder, save_image, symlink, with_libraries
 from tests.support.loopback_only import loopback_only
 from tests.support.needs import needs_linux_guest, needs_program
-from tests.support.unprivileged import unprivileged
+from tests.support.unprivileged import WITHOUT_CAPABILITIES
 
 EXAMPLE = Path(__file__).parents[3] / "docs/examples/redis"
 
@@ -36,7 +36,7 @@ def save_redis_image(path):
     save_image(path, [files], Env=["PATH=/bin"], WorkingDir="/data", ExposedPorts=ports)
 
 
-def test_example_loses_writes_only_without_wait(tmp_path):
+def run_example(tmp_path, file):
     project = shutil.copytree(EXAMPLE, tmp_path / "project")
     save_redis_image(project / "redis.tar")
     pytest = [sys.executable, "-m", "pytest", "-qs", "--basetemp", tmp_path / "pytest"]
@@ -48,7 +48,7 @@ def test_example_loses_writes_only_without_wait(tmp_path):
     }
 
     done = subprocess.run(
-        [*loopback_only(), *unprivileged(tmp_path), *pytest, "-p", "no:cacheprovider"],
+        [*loopback_only(), *WITHOUT_CAPABILITIES, *pytest, "-p", "no:cacheprovider", file],
         cwd=project,
         env={**os.environ, **settings},
         capture_output=True,
@@ -57,5 +57,15 @@ def test_example_loses_writes_only_without_wait(tmp_path):
     )
 
     assert done.returncode == 0, done.stdout + done.stderr
-    assert "10 of 20 acknowledged writes are lost" in done.stdout
-    assert "2 passed" in done.stdout
+    return done.stdout
+
+
+def test_example_loses_writes_only_without_wait(tmp_path):
+    printed = run_example(tmp_path, "test_sentinel.py")
+
+    assert "10 of 20 acknowledged writes are lost" in printed
+    assert "2 passed" in printed
+
+
+def test_clients_on_both_sides_get_different_answers(tmp_path):
+    assert "2 passed" in run_example(tmp_path, "test_split_clients.py")

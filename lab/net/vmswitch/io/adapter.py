@@ -191,6 +191,11 @@ class AdapterPort(GuestPort):
     def is_open_to_clients(self) -> bool:
         return self._gateway is None or self._gateway[0].is_listening()
 
+    @property
+    def forwarded_ports(self) -> tuple[int, ...]:
+        """The ports that only the gateway has, because the guest has another number for them."""
+        return tuple(port.client for port in self._forwards if port.client != port.guest)
+
     def _send_to_clients(self, frame: bytes, uplink: Uplink) -> None:
         faults = self._segment.faults
         if faults.is_clean:
@@ -206,7 +211,7 @@ class AdapterPort(GuestPort):
             faults.send(transit)
 
     def _network_towards(self, other: Station) -> str:
-        if other == CLIENTS and self._segment.is_in_container:
+        if other.is_client and self._segment.is_in_container:
             return ""  # the frame meets its node's faults in the tunnel
         return self.port.plug.segment.removeprefix("network/") or self._segment.name
 

@@ -29,17 +29,11 @@ def open_bridge_port(namespace: str, bridge: str) -> socket.socket:
             mtu = kernel.get_links(indexes[0])[0].get_attr("IFLA_MTU")
             if not kernel.link_lookup(ifname=port):  # an earlier switch may have left it
                 kernel.link("add", ifname=port, kind="veth", peer={"ifname": end})
-            _disable_offloads(port)
+            disable_offloads(port)
             kernel.link("set", index=kernel.link_lookup(ifname=end)[0], mtu=mtu, state="up")
             index = kernel.link_lookup(ifname=port)[0]
             kernel.link("set", index=index, mtu=mtu, master=indexes[0], state="up")
-        sock = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, 0)
-        try:
-            sock.setsockopt(socket.SOL_SOCKET, _SO_RCVBUFFORCE, _BUFFER_BYTES)
-        except PermissionError:  # in a user namespace
-            sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _BUFFER_BYTES)
-        sock.bind((end, _ETH_P_ALL))
-        return sock
+        return open_packet_socket(end)
 
     try:
         return run_in_namespace(namespace, create)
@@ -47,7 +41,18 @@ def open_bridge_port(namespace: str, bridge: str) -> socket.socket:
         raise OSError(error.code, os.strerror(error.code), bridge) from error
 
 
-def _disable_offloads(interface: str) -> None:
+def open_packet_socket(interface: str) -> socket.socket:
+    """Return a socket that sends and receives all frames of `interface`."""
+    sock = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, 0)
+    try:
+        sock.setsockopt(socket.SOL_SOCKET, _SO_RCVBUFFORCE, _BUFFER_BYTES)
+    except PermissionError:  # in a user namespace
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _BUFFER_BYTES)
+    sock.bind((interface, _ETH_P_ALL))
+    return sock
+
+
+def disable_offloads(interface: str) -> None:
     """Make the kernel segment and checksum what leaves through `interface`, as guests expect."""
     setting = ctypes.create_string_buffer(struct.pack("II", _SET_TX_CHECKSUM, 0))
     request = struct.pack("16sP16x", interface.encode(), ctypes.addressof(setting))

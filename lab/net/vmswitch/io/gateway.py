@@ -17,7 +17,6 @@ import subprocess
 import tempfile
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from functools import partial
-from ipaddress import IPv4Network
 
 from agent.vm.qemu.io.monitor import Monitor, MonitorClosed
 from agent.vm.qemu.io.probe import find_qemu
@@ -29,9 +28,8 @@ from protocol.guest_ports import Forward, avoid_host_ports
 from protocol.io.kernel import die_with_parent, disconnect, pidfd_getfd, pidfd_open
 from protocol.io.owner_gate import VmGate, has_unread_data
 from protocol.io.port_holders import find_holder
-from protocol.vm_switch import guest_address
+from protocol.vm_switch import GUEST_SUBNET, guest_address
 
-GUEST_SUBNET = IPv4Network("10.127.0.0/16")
 BACKLOG = 512
 MONITOR_TIMEOUT_S = 10.0
 _BUFFER_BYTES = 4 << 20

@@ -75,8 +75,7 @@ class GuestPort:
                 async with timeouts.timeout(HANDOVER_WAIT_S):
                     await self._is_free.wait()
             self._check(attach)
-        if self._worker is not None:
-            self._worker.transport.abort()
+        self.disconnect()
         self._worker = worker
         self._is_free.clear()
         self.port.attach(attach)
@@ -109,6 +108,10 @@ class GuestPort:
                 self.release(worker)
             case _:
                 raise BadFrame(f"unexpected {type(message).__name__} message from a worker")
+
+    def disconnect(self) -> None:
+        if self._worker is not None:
+            self._worker.transport.abort()
 
     def release(self, worker: asyncio.StreamWriter) -> None:
         """Free the port, if `worker` has it."""

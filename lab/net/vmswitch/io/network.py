@@ -1,5 +1,6 @@
 """The Ethernet segment of one network's Linux guests, with its uplink to the lab."""
 
+import asyncio
 from collections.abc import Callable
 from ipaddress import IPv4Address, IPv4Interface, IPv4Network
 
@@ -12,12 +13,15 @@ from lab.net.vmswitch.forwarding import (
 from lab.net.vmswitch.io.adapter import AdapterPort
 from lab.net.vmswitch.io.bridge import open_bridge_port
 from lab.net.vmswitch.io.faults import FaultDriver
-from lab.net.vmswitch.io.gateway import GUEST_SUBNET
+from lab.net.vmswitch.io.named_client import ClientPort
 from lab.net.vmswitch.io.uplink import Uplink
 from protocol.errors import BadFrame
 from protocol.vm_settings.adapter_list import LEGACY_MAX, SYNTHETIC_MAX
 from protocol.vm_switch import (
+    GUEST_SUBNET,
+    PLAIN_PLUG,
     Attach,
+    Guests,
     guest_address,
     host_label,
 )
@@ -44,10 +48,11 @@ class Segment:
         self.uplink: Uplink | None = None
         self.ports: dict[tuple[str, int], AdapterPort] = {}
         self._by_mac: dict[bytes, list[AdapterPort]] = {}
+        self._announced: Guests | None = None
 
     def port_for(self, attach: Attach) -> AdapterPort:
         """Return an adapter's port. Raises BadFrame if there can be no such port, or OSError."""
-        address, index = key = attach.address, attach.plug.index
+        address, index = attach.address, attach.plug.index
         if not 0 <= index < SYNTHETIC_MAX + LEGACY_MAX:
             raise BadFrame(f"a VM has no adapter {index}")
         try:
@@ -56,12 +61,41 @@ class Segment:
             is_ours = False
         if not is_ours:
             raise BadFrame(f"{address[:40]!r} is not a VM address in {self._subnet}")
+        return self._port_of_kind(AdapterPort, address, index)
+
+    def port_for_client(self, attach: Attach) -> AdapterPort:
+        """As `port_for`, for a named client."""
+        if not attach.identity or attach.node or attach.plug != PLAIN_PLUG:
+            raise BadFrame(f"{attach.vm[:40]!r} is not a named client")
+        if IPv4Address(attach.address) not in self.guest_subnet:
+            raise BadFrame(f"{attach.address} is not in {self.guest_subnet}")
+        return self._port_of_kind(ClientPort, attach.address, 0)
+
+    def _port_of_kind(self, kind: type[AdapterPort], address: str, index: int) -> AdapterPort:
         if self.uplink is None and self._network.bridge_namespace:
             sock = open_bridge_port(self._network.bridge_namespace, self._network.name)
             self.uplink = Uplink(sock, self._from_bridge)
-        if key not in self.ports:
-            self.ports[key] = AdapterPort(self, address, index)
-        return self.ports[key]
+        port = self.ports.get((address, index))
+        if port is None or type(port) is not kind:
+            if port is not None:  # on netns, VMs and clients share a subnet
+                port.disconnect()
+            port = self.ports[address, index] = kind(self, address, index)
+        return port
+
+    def announce_guests(self) -> None:
+        """Tell the named clients which VMs are on the switch, if that has changed."""
+        forwarded_ports = {
+            address: port.forwarded_ports
+            for (address, index), port in self.ports.items()
+            if index == 0 and port.link_count and not isinstance(port, ClientPort)
+            if port.addresses.announced == port.addresses.outer
+        }
+        guests = Guests(tuple(forwarded_ports.items()))
+        if guests != self._announced:
+            self._announced = guests
+            for port in self.ports.values():
+                if isinstance(port, ClientPort):
+                    port.announce(guests)
 
     def index_ports(self) -> None:
         """Note the ports' MAC addresses. Static ones need not be unique."""
@@ -71,8 +105,13 @@ class Segment:
 
     def register(self, name: str, address: str) -> None:
         """Note a VM's name. Its address may have been that of a deleted or renamed VM."""
-        self._addresses = {vm: at for vm, at in self._addresses.items() if at != address}
+        self.unregister(address)
         self._addresses[name.lower()] = address
+        self._announced = None
+        asyncio.get_running_loop().call_soon(self.announce_guests)  # once its link counts
+
+    def unregister(self, address: str) -> None:
+        self._addresses = {vm: at for vm, at in self._addresses.items() if at != address}
 
     def look_up(self, name: str, *, takes_outer: bool = True) -> IPv4Address | None:
         """Return the address of the guest that has this VM name, or else this host name.

@@ -8,7 +8,7 @@ import os
 import signal
 import socket
 from collections import defaultdict
-from collections.abc import Callable, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
 from functools import partial
 from ipaddress import IPv4Network
 from pathlib import Path
@@ -30,7 +30,7 @@ from protocol.errors import BadFrame, ProtocolError
 from protocol.io import short_log, timeouts
 from protocol.io.owner_gate import OwnerGate
 from protocol.io.unix_path import short_path
-from protocol.vm_switch import Attach, Watch
+from protocol.vm_switch import Attach, ClientOf, SwitchMessage, Watch
 
 MAINTENANCE_INTERVAL_S = 1.0
 PROBE_TIMEOUT_S = 3.0
@@ -131,19 +131,32 @@ class VmSwitch:
                     await serve_worker(first, messages, writer, port)
                 case Watch(address) if segment is None:
                     await self._consoles[address].serve_terminal(messages, writer)
+                case ClientOf(network) if segment is None:
+                    await self._serve_client(network, messages, writer)
                 case None:
                     pass
                 case other:
                     raise BadFrame(f"a link must not start with {type(other).__name__}")
         except ConnectionError:
             pass
-        except (ProtocolError, OSError) as error:
+        except (ProtocolError, OSError, ValueError) as error:
             log.warning("closed a link: %s", error)
         finally:
             writer.close()
             del self._links[writer]
 
+    async def _serve_client(
+        self, network: str, messages: AsyncIterator[SwitchMessage], writer: asyncio.StreamWriter
+    ) -> None:
+        segments = [segment for segment in self._segments.values() if segment.name == network]
+        attach = await anext(messages, None)
+        if not segments or not isinstance(attach, Attach):
+            raise BadFrame(f"a client of {network[:40]!r} must attach to a network of the switch")
+        await serve_worker(attach, messages, writer, segments[0].port_for_client(attach))
+
     def maintain(self) -> None:
+        for segment in self._segments.values():
+            segment.announce_guests()
         now = asyncio.get_running_loop().time()
         for port in self._adapters():
             port.maintain(now)
