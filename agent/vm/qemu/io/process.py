@@ -16,6 +16,7 @@ import numpy as np
 from agent.memory.page_runs import Runs
 from agent.vm.qemu.command_line import Descriptors, qemu_arguments
 from agent.vm.qemu.io.device import Device
+from agent.vm.qemu.io.host_tsc import host_tsc_arguments
 from agent.vm.qemu.io.inject import spawn, spawn_tracked
 from agent.vm.qemu.io.monitor import Monitor
 from agent.vm.qemu.io.probe import PROGRAM, find_qemu, has_safe_threads
@@ -94,6 +95,8 @@ class QemuProcess:
             fds = Descriptors(memory_fd, theirs.fileno(), kernel_fd, initrd_fd)
             words = image_arguments.split()
             words += [word for device in devices for word in device.kernel_arguments()]
+            if spec.accelerator == "tcg":  # under KVM, kvm-clock has the frequency
+                words += host_tsc_arguments()
             is_one_thread = spec.booted_processors > 1 and not has_safe_threads(program)
             options = qemu_arguments(
                 spec, fds, words, is_incoming=is_incoming, is_one_thread=is_one_thread
