@@ -9,9 +9,7 @@ import json
 from collections.abc import Iterator
 from dataclasses import asdict, replace
 
-from cli.docker_commands import FOLDER_VARIABLE
 from lab.common.errors import LabError
-from lab.deploy.shared_folder import FOLDER
 from lab.net.compose.docker import run_command
 from lab.net.fabric.client_registry import RunningClient, name_in_use
 from lab.net.named_clients.plan import ClientRequest
@@ -41,13 +39,10 @@ def find_entry(console: str, client: str) -> ClientEntry | None:
 @contextlib.contextmanager
 def client_container(console: str, request: ClientRequest, image: str) -> Iterator[RunningClient]:
     """Hold a client whose programs come from `image`, or else from the lab's. Raises LabError."""
-    from lab.containers.guests import SWITCH_ENVIRONMENT  # deferred: slow to import
-
     if find_entry(console, request.name):
         raise name_in_use(request.name)
     lab_image = run_command(["docker", "inspect", "--format={{.Image}}", console])
     entry = ClientEntry(container=_container_name(console, request.name), image=image or lab_image)
-    environment = {**SWITCH_ENVIRONMENT, FOLDER_VARIABLE: str(FOLDER)}
     holder = Command(
         [
             *("docker", "run", "--rm", "--interactive", f"--name={entry.container}"),
@@ -60,7 +55,6 @@ def client_container(console: str, request: ClientRequest, image: str) -> Iterat
             *("--user=root", "--cap-drop=ALL", "--security-opt=no-new-privileges:true"),
             *(f"--cap-add={name}" for name in ("NET_ADMIN", "NET_RAW", "SETUID", "SETGID")),
             f"--volumes-from={console}",
-            *(f"--env={name}={value}" for name, value in environment.items()),
             lab_image,
             "lab.containers.client_service",
         ]

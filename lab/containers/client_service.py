@@ -14,11 +14,12 @@ from dataclasses import asdict
 from typing import NoReturn
 
 from lab.common.errors import LabError
-from lab.deploy.shared_folder import shared_lab
+from lab.containers.guests import SWITCH_ENVIRONMENT
+from lab.deploy.shared_folder import FOLDER
 from lab.net.fabric.switch_config import read_networks, switch_folder
 from lab.net.named_clients.holder import NoSwitch, Place, hold_client
 from lab.net.named_clients.plan import ClientRequest
-from lab.process.home import LabRecord
+from lab.process.home import LabRecord, read_record
 from lab.process.replies import print_failure, print_reply
 from protocol.io.private_network import CAP_NET_ADMIN, CAP_NET_RAW, become_user, keep_capabilities
 
@@ -60,7 +61,8 @@ def main(name: str = "") -> None:
     owner = pwd.getpwnam("hvlab")
     become_user(owner.pw_uid, owner.pw_gid)
     keep_capabilities((CAP_NET_ADMIN, CAP_NET_RAW))
-    lab = shared_lab()
+    os.environ.update(SWITCH_ENVIRONMENT)
+    lab = read_record(FOLDER)
     if lab is None:
         raise LabError("the lab's folder is missing: give this container the console's volumes")
     if name:

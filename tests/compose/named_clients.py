@@ -1,17 +1,20 @@
 """What `make compose-test` checks of named clients. It gives this file to pytest."""
 
+import json
 import os
 import subprocess
 import sys
 from collections.abc import AsyncIterator
+from functools import partial
 from pathlib import Path
 
 import pytest
 import pytest_asyncio
+import yaml
 
 from hvlab import Lab, NamedClient, Refused
 from lab.containers.client_container import IMAGE_LABEL
-from lab.net.compose.docker import run_command
+from lab.net.compose.docker import compose_files, list_labelled, run_command
 
 TOPOLOGY = """\
 name: clients
@@ -73,3 +76,27 @@ async def test_command_runs_a_container_with_the_users_files(lab: Lab, tmp_path:
     assert done.stdout.strip() == "db2", done.stderr
     assert done.returncode == 7
     assert client_containers() == []
+
+
+async def test_service_of_the_manual_is_a_client(lab: Lab, tmp_path: Path) -> None:
+    manual = (Path(__file__).parents[2] / "compose/README.md").read_text()
+    example = manual.partition("### Named clients")[2].partition("```yaml")[2].partition("```")[0]
+    service = yaml.safe_load(example)["services"]["app"]
+    (console,) = list_labelled("container", "com.docker.compose.service=console", "hvlab.lab")
+    del service["depends_on"]  # the console is in another project
+    service["volumes_from"] = [f"container:{console}"]
+    program = {
+        "image": service["image"],
+        "entrypoint": ["python", "-c", FETCH, "db1", "30"],
+        "network_mode": "service:app",
+    }
+    file = tmp_path / "compose.yaml"
+    file.write_text(json.dumps({"version": "2.4", "services": {"app": service, "fetch": program}}))
+    compose = partial(compose_files, "hvlab-named-client", [file])
+    try:
+        compose("up", "--detach", "app")
+        await lab.expect(lambda _: "app has 10.127.1." in compose("logs", "app"), within_s=60)
+
+        assert compose("run", "--rm", "-T", "fetch").strip() == "db1"
+    finally:
+        compose("down")

@@ -85,8 +85,9 @@ def run(
             file = str(Path(__file__).with_name("links.py"))
             _run_module(docker_engine, "pytest", file, *PYTEST_OPTIONS, "--noconftest", *guests)
         if as_shipped and builds and linux:
-            file = str(Path(__file__).with_name("guest_faults.py"))
-            _run_module(docker_engine, "pytest", file, *PYTEST_OPTIONS, "--noconftest")
+            for name in ("guest_faults.py", "named_clients.py"):
+                file = str(Path(__file__).with_name(name))
+                _run_module(docker_engine, "pytest", file, *PYTEST_OPTIONS, "--noconftest")
         if examples is not None:
             options = (*PYTEST_OPTIONS, "--hvlab-fabric", COMPOSE, "-k", examples)
             _run_module(docker_engine, "pytest", str(ROOT / "docs/examples/failures"), *options)
