@@ -140,6 +140,12 @@ while :; do
             hwclock -u -w
             is_rtc_stale=0
         fi
-        if [ $ready = 1 ]; then wait_for_news 5 0.2; else wait_for_news 5 0.1; fi
+        if [ $ready = 1 ]; then
+            wait_for_news 5 0.2
+        elif [ -e /run/started ] && [ $beat -lt 40 ]; then # a small program is about to listen
+            wait_for_news 1 0.1
+        else
+            wait_for_news 5 0.1
+        fi
     fi
 done
