@@ -113,6 +113,8 @@ class ClientOf:
     """The `Attach` that follows is that of a named client on this network."""
 
     network: str
+    owns_namespace: bool
+    """All processes in the sender's network namespace are the client's, and end with it."""
 
 
 @dataclass(frozen=True, slots=True)

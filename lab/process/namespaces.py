@@ -8,7 +8,9 @@ import contextlib
 import ctypes
 import fcntl
 import os
+import signal
 import threading
+import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import TypeVar
@@ -20,6 +22,7 @@ Result = TypeVar("Result")
 FOLDER = Path("/run/netns")
 """The machine-wide folder of named namespaces."""
 
+KILL_POLL_INTERVAL_S = 0.01
 REQUIRED_CAPABILITIES = {"CAP_NET_ADMIN": CAP_NET_ADMIN, "CAP_SYS_ADMIN": CAP_SYS_ADMIN}
 """The capabilities that this fabric needs, with their bit numbers."""
 
@@ -96,6 +99,23 @@ def processes_in(namespaces: frozenset[tuple[int, int]]) -> Iterator[int]:
             info = path.stat()
             if (info.st_dev, info.st_ino) in namespaces:
                 yield int(path.parts[2])
+
+
+@contextlib.contextmanager
+def emptied_afterwards(pid: int) -> Iterator[None]:
+    """When the block ends, kill all others in the network namespace that `pid` has now."""
+    # While the file is open, no other namespace can get its number.
+    with Path(f"/proc/{pid}/ns/net").open("rb") as file:
+        info = os.fstat(file.fileno())
+        namespace = frozenset([(info.st_dev, info.st_ino)])
+        try:
+            yield
+        finally:
+            while left := set(processes_in(namespace)) - {os.getpid(), pid}:
+                for other in left:
+                    with contextlib.suppress(ProcessLookupError):
+                        os.kill(other, signal.SIGKILL)
+                time.sleep(KILL_POLL_INTERVAL_S)
 
 
 def missing_capabilities() -> list[str]:

@@ -25,7 +25,6 @@ import resource
 import select
 import signal
 import socket
-import struct
 import subprocess
 import sys
 import threading
@@ -35,6 +34,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, TypedDict
 
+from protocol.io.kernel import peer_credentials
 from protocol.io.packages import FORK_SERVER_NAME, FORK_SERVER_VARIABLE, ROOT, child_environment
 
 PROGRAM_GROUPS = (
@@ -236,10 +236,8 @@ def try_fork(
 
 def is_same_user(link: socket.socket) -> bool:
     """Return whether the peer runs as our user. An abstract socket has no permissions."""
-    credentials = struct.Struct("iII")
-    raw = link.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, credentials.size)
-    _pid, user, _group = credentials.unpack(raw)
-    return bool(user == os.geteuid())
+    _pid, user = peer_credentials(link)
+    return user == os.geteuid()
 
 
 def _receive(link: socket.socket) -> dict[str, Any]:

@@ -7,6 +7,8 @@ builds may not be.
 import ctypes
 import os
 import signal
+import socket
+import struct
 
 _CLOSE_ON_EXEC = 1
 _SET_PARENT_DEATH_SIGNAL = 1
@@ -44,6 +46,15 @@ def disconnect(fd: int) -> None:
     """Reset a TCP connection and discard its unread data, for every process that has the socket."""
     unspecified = bytes(16)  # a struct sockaddr of the family AF_UNSPEC
     _check_result(_libc.connect(fd, unspecified, len(unspecified)))
+
+
+def peer_credentials(sock: socket.socket) -> tuple[int, int]:
+    """Return the pid and the uid of the process at the other end of a UNIX socket."""
+    layout = struct.Struct("iII")
+    pid, user, _group = layout.unpack(
+        sock.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, layout.size)
+    )
+    return pid, user
 
 
 def die_with_parent() -> None:

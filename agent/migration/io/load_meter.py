@@ -3,14 +3,12 @@
 import contextlib
 import os
 import socket
-import struct
 import time
 from pathlib import Path
 
+from protocol.io.kernel import peer_credentials
 from protocol.io.unix_path import short_path
 from protocol.thread_load import ThreadLoad
-
-_CREDENTIALS = struct.Struct("3i")
 
 
 class LoadMeter:
@@ -52,6 +50,6 @@ def listener_pid(path: Path) -> int:
         sock.setblocking(False)
         with short_path(path) as address:
             sock.connect(address)
-        credentials = sock.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _CREDENTIALS.size)
-        return int(_CREDENTIALS.unpack(credentials)[0])
+        pid, _user = peer_credentials(sock)
+        return pid
     return 0

@@ -1,12 +1,11 @@
 """Makes this process the holder of a client, which has its namespaces and carries its frames.
 
 The client lasts for as long as its holder. Programs enter the holder's namespaces, and those that
-are left at the end are killed.
+are left at the end are killed: by the holder, or by the VM switch if the holder was killed.
 """
 
 import contextlib
 import os
-import signal
 import socket
 import subprocess
 import sys
@@ -23,10 +22,10 @@ from lab.net.named_clients import switch_link
 from lab.net.named_clients.adapter import Adapter
 from lab.net.named_clients.plan import ClientRequest, address_pool, check_name, find_network
 from lab.process.home import LabRecord
-from lab.process.namespaces import processes_in
+from lab.process.namespaces import emptied_afterwards
 from protocol.client.named_clients import ClientEntry
 from protocol.io import private_network
-from protocol.vm_switch import CLIENT_NAME_SERVER
+from protocol.vm_switch import CLIENT_NAME_SERVER, ClientOf
 
 SWITCH_START_TIMEOUT_S = 30.0
 POLL_INTERVAL_S = 0.01
@@ -72,7 +71,7 @@ def hold_client(
         entry = _enter_namespaces() if place is Place.NEW_NAMESPACE else ClientEntry()
         client = held.enter_context(register(lab.state_dir, request.name, pool, entry))
         if place is Place.NEW_NAMESPACE:
-            held.callback(kill_programs, namespace_of(os.getpid()))
+            held.enter_context(emptied_afterwards(os.getpid()))
             with _explained("replace the resolver's files", "they must exist, as must $TMPDIR"):
                 private_network.use_name_server(CLIENT_NAME_SERVER, client.address)
         with _explained("create the client's adapter", "it needs a kernel with the module veth"):
@@ -83,7 +82,7 @@ def hold_client(
         held.callback(adapter.frames.close if place is Place.NEW_NAMESPACE else adapter.close)
         link = switch_link.SwitchLink(sock, adapter, is_beside_lab=is_beside_lab)
         try:
-            link.attach(client, network.name)
+            link.attach(client, ClientOf(network.name, place is Place.NEW_NAMESPACE))
             on_ready(client)
             link.carry_frames(lifeline)
         except (ConnectionError, TimeoutError):
@@ -133,17 +132,3 @@ def _explained(step: str, remedy: str) -> Iterator[None]:
     except OSError as error:
         place = f"{error.filename}: " if error.filename else ""
         raise LabError(f"cannot {step} ({place}{error.strerror}): {remedy}") from error
-
-
-def namespace_of(pid: int) -> tuple[int, int]:
-    info = Path(f"/proc/{pid}/ns/net").stat()
-    return info.st_dev, info.st_ino
-
-
-def kill_programs(namespace: tuple[int, int]) -> None:
-    """Kill all other processes in a network namespace, which the caller must keep from ending."""
-    while left := set(processes_in(frozenset([namespace]))) - {os.getpid()}:
-        for pid in left:
-            with contextlib.suppress(ProcessLookupError):
-                os.kill(pid, signal.SIGKILL)
-        time.sleep(POLL_INTERVAL_S)

@@ -51,7 +51,7 @@ class SwitchLink:
         self._received = 0
         self._acknowledged = 0
 
-    def attach(self, client: RunningClient, network: str) -> None:
+    def attach(self, client: RunningClient, greeting: ClientOf) -> None:
         attach = Attach(
             address=client.address,
             vm=client.name,
@@ -63,7 +63,7 @@ class SwitchLink:
             identity=client.identity,
         )
         self._sock.settimeout(ATTACH_TIMEOUT_S)
-        self._sock.sendall(encode(ClientOf(network)) + encode(attach))
+        self._sock.sendall(encode(greeting) + encode(attach))
         while not self._is_attached:
             self._receive()
         self._sock.settimeout(None)

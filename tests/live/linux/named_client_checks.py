@@ -197,8 +197,11 @@ async def test_unknown_client_is_refused(lab):
     assert done.returncode == 1
 
 
-@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM, signal.SIGKILL])
-async def test_stopped_command_leaves_no_process_and_no_fault(lab, number):
+@pytest.mark.parametrize(
+    ("number", "with_holder"),
+    [(signal.SIGINT, False), (signal.SIGKILL, False), (signal.SIGKILL, True)],
+)
+async def test_stopped_command_leaves_no_process_and_no_fault(lab, number, with_holder):
     script = f"{DAEMON} echo; exec sleep {SECONDS}"
     with start(hvlab_client(lab, "db1", "--as", "app", "--", "sh", "-c", script)) as command:
         command.stdout.readline()
@@ -206,6 +209,8 @@ async def test_stopped_command_leaves_no_process_and_no_fault(lab, number):
         joined = run(hvlab_client(lab, "app", "--", "curl", "-s", "--max-time", "0.5", "db1"))
         assert joined.returncode == TIMED_OUT
 
+        for child in psutil.Process(command.pid).children() if with_holder else ():
+            child.send_signal(number)
         command.send_signal(number)
 
     async def is_gone(_):

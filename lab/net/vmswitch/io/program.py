@@ -25,9 +25,10 @@ from lab.net.vmswitch.io.links import read_messages, serve_worker
 from lab.net.vmswitch.io.network import Segment
 from lab.net.vmswitch.ssh_key import ensure_key, public_path
 from lab.process.home import find_record
-from lab.process.namespaces import run_in_namespace
+from lab.process.namespaces import emptied_afterwards, run_in_namespace
 from protocol.errors import BadFrame, ProtocolError
 from protocol.io import short_log, timeouts
+from protocol.io.kernel import peer_credentials
 from protocol.io.owner_gate import OwnerGate
 from protocol.io.unix_path import short_path
 from protocol.vm_switch import Attach, ClientOf, SwitchMessage, Watch
@@ -131,8 +132,8 @@ class VmSwitch:
                     await serve_worker(first, messages, writer, port)
                 case Watch(address) if segment is None:
                     await self._consoles[address].serve_terminal(messages, writer)
-                case ClientOf(network) if segment is None:
-                    await self._serve_client(network, messages, writer)
+                case ClientOf() as greeting if segment is None:
+                    await self._serve_client(greeting, messages, writer)
                 case None:
                     pass
                 case other:
@@ -146,13 +147,25 @@ class VmSwitch:
             del self._links[writer]
 
     async def _serve_client(
-        self, network: str, messages: AsyncIterator[SwitchMessage], writer: asyncio.StreamWriter
+        self,
+        greeting: ClientOf,
+        messages: AsyncIterator[SwitchMessage],
+        writer: asyncio.StreamWriter,
     ) -> None:
+        network = greeting.network
         segments = [segment for segment in self._segments.values() if segment.name == network]
         attach = await anext(messages, None)
         if not segments or not isinstance(attach, Attach):
             raise BadFrame(f"a client of {network[:40]!r} must attach to a network of the switch")
-        await serve_worker(attach, messages, writer, segments[0].port_for_client(attach))
+        port = segments[0].port_for_client(attach)
+        programs = contextlib.ExitStack()
+        if greeting.owns_namespace:
+            holder, _ = peer_credentials(writer.get_extra_info("socket"))
+            programs.enter_context(emptied_afterwards(holder))
+        try:
+            await serve_worker(attach, messages, writer, port)
+        finally:
+            await asyncio.to_thread(programs.close)
 
     def maintain(self) -> None:
         for segment in self._segments.values():
