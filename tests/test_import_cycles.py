@@ -12,6 +12,7 @@ OWNERS = {
     "agent.storage.iscsi.io.targets",
     "console.frame.page",
     "lab.net.relay.io.vm_ports",
+    "lab.net.vmswitch.io.network",
     "lab.topology.topology",
     "lab.verify.simulation.agent",
     "lab.verify.simulation.cluster",

@@ -20,7 +20,8 @@ class ClientPort(AdapterPort):
             self.deliver([reply])
 
     def on_detached(self) -> None:
-        self._segment.unregister(self._address)
+        if self._segment.ports[self._address, 0] is self:  # or a VM has taken the address
+            self._segment.unregister(self._address)
 
     def offer(self, payload: bytes) -> None:
         if self._worker is not None:
