@@ -7,6 +7,7 @@ from ipaddress import ip_interface
 import pytest
 
 from lab.common.polling import until
+from lab.faults.healing import discard_faults
 from linux_image.io.cache import require_image
 from tests.live.cli import WITHIN_S, Cli
 from tests.support.needs import needs_linux_guest, needs_program
@@ -99,8 +100,7 @@ def test_clock_catches_up_only_with_time_synchronization(lab):
 def test_fault_of_a_saved_guest_ends_with_the_lab(lab):
     lab.data("fault", "shift-clock", "web", "--offset", "1d")
     lab.data("vm", "save", "web")
-    lab.data("down", "--keep", apart=True)
-    lab.api = lab.data("up", str(lab.topology), apart=True)["api"]
+    discard_faults(lab.home.folder("services"))  # as `up` does, which also waits out a lease
 
     lab.data("vm", "start", "web")
 
