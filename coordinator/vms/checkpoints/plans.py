@@ -21,6 +21,7 @@ from coordinator.txn.writer import VmControl, WriteSet
 from coordinator.vms import vm_checks
 from coordinator.vms.checkpoints import configuration, workers
 from coordinator.vms.checkpoints.endings import with_tree
+from coordinator.vms.checkpoints.resuming import check_can_resume
 from coordinator.vms.program_changes import check_held_programs
 from protocol.checkpoints.jobs import PREPARATION, Job, JobKind, describe_no_production
 from protocol.checkpoints.tree import CHECKPOINTS_MAX, Checkpoint
@@ -313,6 +314,8 @@ class ApplyCheckpointPlan(_CheckpointPlan[ApplyCheckpoint]):
         committer = workers.choose_agent(state, vm, job, is_live=False)
         if isinstance(committer, Declined):
             return committer
+        if refusal := check_can_resume(state, vm, job.subject, committer.node):
+            return refusal
         if vm.spec.home or committer is owner:
             return workers.with_job(state, vm, job, PREPARATION)
         return workers.turned_off_for(vm, job)

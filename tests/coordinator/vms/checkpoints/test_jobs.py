@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from coordinator.membership.pauses import PauseNode
 from coordinator.storage.vm.moves import MoveVmStorage
 from coordinator.storage.vm.vhds import AddVmDisk, RemoveVmDisk
 from coordinator.store.rows import VmRow
@@ -262,3 +263,28 @@ def test_storage_move_of_a_running_vm_with_checkpoints_and_no_home_is_a_lab_limi
 
     assert refusal.code == "local-storage"
     assert refusal.is_lab_limit
+
+
+def test_apply_is_refused_if_the_node_with_the_memory_is_paused():
+    cluster = Nodes(start=False)
+    cluster.ask(DeleteVm(SQL))
+    cluster.ask(CreateVm(SQL, spec(), "b", True, local=True))
+    cluster.finish(CreateCheckpoint(SQL, "one"))
+    cluster.ask(PauseNode("b", drain=False))
+
+    assert cluster.refusal(ApplyCheckpoint(SQL, "one")) == "node-paused"
+    assert cluster.vm.should_run
+    assert cluster.vm.checkpoints.job is None
+
+
+def test_apply_on_a_paused_node_needs_another_that_can_resume_the_vm(cluster):
+    cluster.ask(PauseNode(cluster.vm.owner, drain=False))
+    cluster.ask(ApplyCheckpoint(SQL, "one"))
+    cluster.finish()
+    cluster.finish()
+    assert cluster.vm.live
+
+    for node in cluster.world.agents:
+        cluster.world.ask(PauseNode(node, drain=False))
+
+    assert cluster.refusal(ApplyCheckpoint(SQL, "one")) == "node-paused"
