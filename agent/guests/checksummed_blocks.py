@@ -53,3 +53,10 @@ def parse_block(block: Bytes, kind: int) -> BlockHeader | None:
 
 def is_blank(block: Bytes) -> bool:
     return not block.any()
+
+
+def is_foreign(block: Bytes, kind: int, owner: int) -> bool:
+    """Return whether another guest or workload began this block. It may have left it torn."""
+    words: Pages = block.view(np.uint64)
+    found = int(words[_KIND]), int(words[_OWNER])
+    return found[0] in (ENTRY, RECORD) and found != (kind, owner)

@@ -11,7 +11,7 @@ holds one word per page: the sequence number of its last acknowledged write.
 
 import enum
 
-from agent.guests.checksummed_blocks import RECORD, is_blank, parse_block, write_block
+from agent.guests.checksummed_blocks import RECORD, is_blank, is_foreign, parse_block, write_block
 from agent.guests.disk_guest import (
     ACKED,
     ASKED,
@@ -21,7 +21,7 @@ from agent.guests.disk_guest import (
     OWNER,
     STEPS,
     TAKEN,
-    DiskCorrupt,
+    DataLost,
     DiskGuest,
     Phase,
 )
@@ -87,14 +87,12 @@ class Database(DiskGuest):
             self._set_register(TAKEN, scanned + 1)
 
     def _version(self, page: int, data: Bytes) -> int:
+        """Return 0 for a page that this guest has never written, whoever else has."""
+        owner = self._get_register(OWNER)
+        if is_blank(data) or is_foreign(data, RECORD, owner):
+            return 0
         block = parse_block(data, RECORD)
-        if block is None:
-            return 0 if is_blank(data) else TORN
-        return (
-            block.sequence
-            if (block.owner, block.link) == (self._get_register(OWNER), page)
-            else TORN
-        )
+        return block.sequence if block is not None and block.link == page else TORN
 
     def _redo(self) -> int:
         """Replay the log one block at a time through slot 0, rewriting torn or outdated pages."""
@@ -135,7 +133,7 @@ class Database(DiskGuest):
             table = self._private_words[: self.table_pages]
             torn = [page for page, version in enumerate(table.tolist()) if version == TORN]
             if torn:
-                raise DiskCorrupt(f"Page {torn[0]} of the database is torn and not in the log.")
+                raise DataLost(f"Page {torn[0]} of the database is torn and not in the log.")
             newest = max(self._get_register(ACKED), int(table.max()))
             self._set_register(ACKED, newest)
             self._set_register(NEXT, newest + 1)
@@ -171,7 +169,7 @@ class Database(DiskGuest):
         elif stage == _Stage.LOOKING:
             stored_version = self._version(page, self._data(slot))
             if stored_version != self._acked_version(page):
-                raise DiskCorrupt(
+                raise DataLost(
                     f"Page {page} of the database has version {stored_version}, but version "
                     f"{self._acked_version(page)} was acknowledged."
                 )

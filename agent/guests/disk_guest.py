@@ -17,6 +17,9 @@ from protocol.workload import block_bytes, check_workload_disks
 
 # Word offsets in page 0.
 MAGIC_WORD, KIND, STEPS, PHASE, OWNER, BLOCK, ASKED, TAKEN, NEXT, ACKED, LINK, FIRST = range(12)
+CAPACITY = 12
+"""The number of positions in a ledger's log. It is 0 in a saved state of 0.9.0 or earlier."""
+
 SCAN = 16
 """Offset of the state of the scan for the end of the log."""
 
@@ -25,6 +28,10 @@ class DiskCorrupt(ClusterError):
     """Acknowledged data is missing or corrupt, or the guest's disk or memory is unsuitable."""
 
     definite = True
+
+
+class DataLost(DiskCorrupt):
+    """The guest has found that data which it had written is lost or torn."""
 
 
 class Phase(enum.IntEnum):

@@ -12,6 +12,7 @@ from agent.guests.checksummed_blocks import ENTRY, BlockHeader, parse_block, wri
 from agent.guests.disk_guest import (
     ACKED,
     ASKED,
+    CAPACITY,
     FIRST,
     LINK,
     NEXT,
@@ -39,7 +40,9 @@ class Ledger(DiskGuest):
 
     @property
     def capacity(self) -> int:
-        return self._disk_bytes // self._block_bytes
+        """The number of positions in the log. It stays the same when the disk grows."""
+        room = self._disk_bytes // self._block_bytes
+        return min(self._get_register(CAPACITY) or room, room)
 
     # ---- recovery
 
@@ -58,6 +61,13 @@ class Ledger(DiskGuest):
                 scan.feed(self._parse_own_entry(entry))
             self._queue.release(slot)
         if not self._drain_read_ahead():
+            return 0
+        capacity = scan.written_capacity()
+        is_grown = capacity < self.capacity
+        self._set_register(CAPACITY, capacity)
+        if is_grown:  # scan again, now that each entry's position is known
+            self._registers[SCAN : SCAN + SCAN_WORDS] = 0
+            self._set_register(ASKED, 0)
             return 0
         sequence, link = scan.find_end()
         for word, value in ((NEXT, sequence + 1), (ACKED, sequence), (FIRST, sequence + 1)):
@@ -101,6 +111,7 @@ class Ledger(DiskGuest):
     # ---- normal operation
 
     def _run(self, budget: int) -> int:
+        self._set_register(CAPACITY, self.capacity)  # an older saved state lacks it
         self._acknowledge()
         started = 0
         while started < budget and self._queue.is_free(self._get_register(NEXT) % WINDOW):

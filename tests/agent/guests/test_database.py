@@ -106,3 +106,22 @@ def test_set_bytes_determines_table_size() -> None:
 
     assert isinstance(guest, Database)
     assert guest.table_pages == 3
+
+
+@pytest.mark.parametrize("workload", [WORK, Workload("ledger")], ids=["database", "ledger"])
+def test_database_runs_on_the_disk_of_another_guest(workload: Workload) -> None:
+    disk = ModelDisk(DISK_BYTES)
+    memory = np.zeros((256, 512), np.uint64)
+    earlier = create_guest(workload, memory, None, DISK_BYTES)
+    earlier.boot(8)
+    for _ in range(1000):
+        earlier.step(4)
+        disk.serve(memory)
+    assert disk.content[LOG_BLOCKS * 4096] != 0
+
+    guest, memory = booted(disk)
+    for _ in range(100):
+        guest.step(4)
+        disk.serve(memory)
+
+    assert guest.steps > 100

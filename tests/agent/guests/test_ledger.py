@@ -259,3 +259,52 @@ def test_torn_entry_in_memory_is_detected() -> None:
 
     with pytest.raises(AssertionError, match="entry 2 is torn"):
         read_entries(memory, WORK)
+
+
+def append(guest: Guest, disk: ModelDisk, memory: Pages, count: int) -> None:
+    for _ in range(count):
+        guest.step(1)
+        disk.serve(memory)
+    guest.step(0)
+
+
+def grown(disk: ModelDisk, size_bytes: int) -> ModelDisk:
+    larger = ModelDisk(size_bytes)
+    larger.content[: len(disk.content)] = disk.content
+    return larger
+
+
+@pytest.mark.parametrize("places", [PLACES, 1100])
+@pytest.mark.parametrize("laps", [0.5, 1, 1.05, 2, 2.5, 4])
+@pytest.mark.parametrize("growth", [1.05, 2, 30])
+def test_ledger_goes_on_after_its_disk_has_grown(places: int, laps: float, growth: float) -> None:
+    disk = ModelDisk(places * 512)
+    guest, memory = booted(disk)
+    append(guest, disk, memory, int(laps * places))
+    disk = grown(disk, int(growth * places) * 512)
+
+    again, memory = booted(disk)
+    assert again.steps == guest.steps
+    append(again, disk, memory, PLACES)
+    assert booted(disk)[0].steps == guest.steps + PLACES
+
+
+def test_ledger_that_resumes_on_a_grown_disk_keeps_its_positions() -> None:
+    disk = ModelDisk(DISK_BYTES)
+    guest, memory = booted(disk)
+    append(guest, disk, memory, 100)
+    disk = grown(disk, 4 * DISK_BYTES)
+
+    append(guest_in(memory, WORK, 4 * DISK_BYTES), disk, memory, 30)
+
+    assert booted(disk)[0].steps == 130
+
+
+def test_lost_entry_is_found_on_a_grown_disk() -> None:
+    disk = ModelDisk(256 * 512)
+    guest, memory = booted(disk)
+    append(guest, disk, memory, 300)
+    disk.content[170 * 512 : 171 * 512] = bytes(512)
+
+    with pytest.raises(DiskCorrupt, match="no unbroken chain"):
+        booted(grown(disk, 1024 * 512))
