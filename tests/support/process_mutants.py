@@ -395,6 +395,27 @@ def show_a_dead_node_as_up(nodes):
     nodes.shown_state = mutated
 
 
+@mutant_of("coordinator.vms.reconfigure")
+def reset_the_other_settings_of_a_changed_vm(reconfigure):
+    with_changes = reconfigure._with_changes
+
+    def mutated(row, changes):
+        defaults = replace(reconfigure.DEFAULT_SETTINGS, version=row.settings.version)
+        return with_changes(replace(row, settings=defaults), changes)
+
+    reconfigure._with_changes = mutated
+
+
+@mutant_of("coordinator.vms.reconfigure")
+def store_a_renamed_group_under_its_old_name(reconfigure):
+    reconfigure.group_key = lambda _name: "group/vm"
+
+
+@mutant_of("coordinator.store.group_rows")
+def take_every_node_for_a_possible_owner(group_rows):
+    group_rows.GroupRow.is_possible_owner = lambda _self, _node: True
+
+
 def plant(mutant, folder, monkeypatch):
     """A lab with another PYTHONPATH shares no fork server with the labs of other tests."""
     (folder / "sitecustomize.py").write_text(

@@ -13,6 +13,9 @@ from typing import Any
 from coordinator.io.api.route import Call, Reply, Route
 from protocol.io.clock import boottime
 from protocol.io.kernel import memfd_create
+from protocol.vm_settings.adapter_list import ADAPTER_SETTINGS
+from protocol.vm_settings.host import HOST_SETTINGS
+from protocol.vm_settings.table import SETTINGS
 
 SIZE_BYTES_MAX = 2**20
 """A longer journal is replaced by a new one. A reader keeps the old one open."""
@@ -21,6 +24,14 @@ KEPT_FIELDS = {
     *("type", "force", "drain", "start", "dry_run", "ignore_persistent_state", "settings"),
     *("name", "path", "to", "into", "size"),
 }
+
+MODELLED_FIELDS = {
+    *(*SETTINGS, *HOST_SETTINGS, *ADAPTER_SETTINGS),
+    *("name", "seed", "cap_add", "remove_cap_add", "on", "dry_run"),
+    *("vm_path", "vhd_path", "weight", "rate", "role", "metric", "auto_metric", "migration_rate"),
+    *("type", "enabled", "soft", "startup_setting", "startup_count", "startup_delay", "is_global"),
+}
+"""What the checker's model needs. A field that may hold a secret, such as `env`, is never here."""
 
 
 class RequestJournal:
@@ -33,7 +44,7 @@ class RequestJournal:
         self.fd = -1  # a handler may still be ending
 
     async def handle(self, route: Route, call: Call) -> Reply:
-        """Pass a call to its route, and note it. Only a few options of its body are kept."""
+        """Pass a call to its route, and note it. Only listed fields of its body are kept."""
         self._count += 1
         body = call.body.model_dump(mode="json", include=KEPT_FIELDS)
         names = [name for key, name in call.path_params.items() if key != "cluster"]
@@ -44,6 +55,8 @@ class RequestJournal:
             "operation": route.name,
             "subject": names[0] if names else "",
             "options": _option_words(body),
+            "cluster": call.path_params.get("cluster"),
+            "body": _modelled_values(route, call),
             "began_s": boottime(),
         }
         if route.path.startswith("/vhds"):
@@ -67,6 +80,22 @@ class RequestJournal:
                 self.fd = memfd_create("requests")
                 os.close(full)
             os.write(self.fd, json.dumps(entry).encode() + b"\n")
+
+
+def _modelled_values(route: Route, call: Call) -> dict[str, Any]:
+    """Return what the client gave, as one flat object."""
+    if route.name == "setProperties":
+        return dict(call.body.root)
+    given: dict[str, Any] = call.body.model_dump(
+        mode="json", include={*MODELLED_FIELDS, "settings"}, exclude_unset=True, exclude_none=True
+    )
+    if "settings" in given:
+        return dict(given["settings"])
+    if getattr(call.query, "dry_run", False):
+        given["dry_run"] = True
+    if "adapter" in call.path_params:
+        given["adapter"] = call.path_params["adapter"]
+    return given
 
 
 def _option_words(body: dict[str, Any]) -> list[str]:

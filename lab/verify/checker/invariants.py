@@ -15,6 +15,7 @@ from lab.verify.checker import (
     logged_restarts,
     memory,
     migrations,
+    model_check,
     owners,
     paused_nodes,
     recovery,
@@ -201,6 +202,7 @@ INVARIANTS = (
     Invariant(
         "I43", "A paused node takes no VM from another node", paused_nodes.check_paused_nodes
     ),
+    Invariant("I44", "The cluster has the settings that were asked for", model_check.check_fields),
     Invariant(
         "L1", "A dead node is removed within the failover bound", recovery.check_dead_nodes_removed
     ),

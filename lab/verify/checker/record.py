@@ -12,12 +12,14 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import Annotated, Any, ClassVar, Literal, TypeVar
 
-from pydantic import FailFast, TypeAdapter, ValidationError
+from pydantic import FailFast, Field, TypeAdapter, ValidationError
 
 from protocol.json_text import DEPTH_MAX, is_too_deep
 
 RECORD_BYTES_MAX = 2**30
 LINE_CHARS_MAX = 2**20
+
+Value = bool | int | float | str | Annotated[tuple[str, ...], Field(fail_fast=True)] | None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -392,6 +394,38 @@ class Request(Line):
     vm: str | None = None
     """The id of the VM that `subject` names. The checker fills it in."""
 
+    cluster: str | None = None
+    """The cluster that its path names, if it names one."""
+
+    body: Annotated[dict[str, Value] | None, FailFast()] = field(default=None, hash=False)
+    """The values that it gave, of those that the model needs. None of them is a secret."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Shown(Line):
+    """The compared fields of an object, from the next reading on. It has none if it is gone."""
+
+    what: ClassVar[str] = "shown"
+    kind: str
+    name: str
+    fields: Annotated[dict[str, Value], FailFast()] = field(default_factory=dict)
+    is_busy: bool = False
+    """A job that may change them, or a move, has not ended."""
+
+    owner: str | None = None
+    is_online: bool = False
+    """For a VM, the owner and the state of its group."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Reading(Line):
+    """All objects were read between `began_s` and `at`. The changed ones precede this line."""
+
+    what: ClassVar[str] = "reading"
+    began_s: float
+    continues: bool = False
+    """The cluster has the database of the previous reading, and no request can have been missed."""
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Settings(Line):
@@ -449,7 +483,7 @@ class End(Line):
 LINES: tuple[type[Line], ...] = (
     *(Lab, Guest, Owner, Leader, View, Program, Witness, Wires),
     *(Attempt, Networks, Keys, Write, Access, Event, End, Status, Storage, ReadBack),
-    *(Memory, Outside, Fault, Request, Settings, Load),
+    *(Memory, Outside, Fault, Request, Settings, Load, Shown, Reading),
 )
 KINDS: dict[str, TypeAdapter[Line]] = {kind.what: TypeAdapter(kind) for kind in LINES}
 

@@ -26,7 +26,7 @@ class CauseRecorder:
     def __init__(self, api: Client, changes: ChangeFilter) -> None:
         self._api = api
         self._changes = changes
-        self._requests = RequestRecorder(changes.write)
+        self.requests = RequestRecorder(changes.write)
         self._faults = FaultRecorder(changes)
         self._groups: dict[str, Group] = {}
         self._resiliency_s = 0
@@ -37,20 +37,20 @@ class CauseRecorder:
         self._faults.layout = layout_of(lab, ())
         with contextlib.suppress(CliError):
             self._faults.layout = layout_of(lab, await self._api.get("/networks"))
-        if not self._requests.open_journals(lab):
+        if not self.requests.open_journals(lab):
             return None
         return Outside(at=steady_time(), has_slow_links=has_slow_links(lab))
 
     @property
     def property_changes(self) -> int:
         """Grows with each request for the cluster's properties, and with its reply."""
-        return self._requests.property_changes
+        return self.requests.property_changes
 
     def close(self) -> None:
-        self._requests.close()
+        self.requests.close()
 
     def sample(self, lab: LabRecord) -> None:
-        self._requests.sample(lab)
+        self.requests.sample(lab)
         self._faults.sample(lab)
 
     async def sample_load(self) -> None:
@@ -63,8 +63,8 @@ class CauseRecorder:
 
     async def poll(self, lab: LabRecord, vms: Sequence[Vm], at: float) -> None:
         """Record the VMs' settings. They are fetched only if something has happened."""
-        self._requests.sample(lab)
-        state = (self._requests.count, [(vm["name"], vm["state"], vm["reason"]) for vm in vms])
+        self.requests.sample(lab)
+        state = (self.requests.count, [(vm["name"], vm["state"], vm["reason"]) for vm in vms])
         if vms and state != self._polled_for:
             self._faults.layout = layout_of(lab, await self._api.get("/networks"))
             self._groups = {group["name"]: group for group in await self._api.groups()}

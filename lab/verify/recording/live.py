@@ -17,6 +17,7 @@ from lab.verify.recording.api import ApiRecorder, lab_line
 from lab.verify.recording.causes import CauseRecorder
 from lab.verify.recording.file import ChangeFilter
 from lab.verify.recording.memory import MemoryReader
+from lab.verify.recording.objects import ObjectRecorder
 from lab.verify.recording.programs import ProgramRecorder
 from lab.verify.recording.read_back import DiskReader
 from lab.verify.recording.workers import WorkerRecorder
@@ -32,6 +33,7 @@ FORK_INTERVAL_S = 0.03
 
 DISCOVERY_INTERVAL_S = 0.2
 POLL_INTERVAL_S = 0.5
+READ_CHECK_S = 0.25
 CATCH_UP_TIMEOUT_S = 2.0
 
 FORK_SETTLE_S = 0.5
@@ -58,6 +60,7 @@ class LiveRecorder:
         self._workers = WorkerRecorder(self._on_worker_line, STEADY_OFFSET_S)
         self._causes = CauseRecorder(api, self._changes)
         self._records_causes = records_causes
+        self._objects = ObjectRecorder(api, self._causes.requests, write)
         self._memory = MemoryReader(write)
         self._reads_memory = reads_memory
         self._api_recorder = ApiRecorder(api, self._changes, self._programs.votes, steady_time)
@@ -110,6 +113,9 @@ class LiveRecorder:
             await self._poll_leader()
         await self._read_memory()
 
+    async def _read_objects(self) -> None:
+        await self._objects.read_if_due(self.lab)
+
     async def _read_memory(self) -> None:
         await self._memory.read_back(self._api_recorder.polled_s, self._api_recorder.arriving)
 
@@ -151,8 +157,11 @@ class LiveRecorder:
                 tasks = [group.create_task(self._repeat(*sampler)) for sampler in samplers]
                 if self._records_causes:
                     tasks.append(group.create_task(self._repeat(self._causes.sample_load, 0.0)))
+                    tasks.append(group.create_task(self._repeat(self._read_objects, READ_CHECK_S)))
                 await self.stop.wait()
                 await self.read_back()
+                if self._records_causes and self.has_leader:
+                    await self._objects.read(self.lab)
                 self._is_sampling = False
                 for task in tasks:
                     task.cancel()

@@ -2,14 +2,14 @@
 
 import json
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Any, BinaryIO
 
 from lab.deploy.worker_probe import open_shared
 from lab.process.clock import STEADY_OFFSET_S, steady_time
 from lab.process.home import LabRecord
 from lab.process.procfs import Process, is_running
-from lab.verify.checker.record import Line, Request
+from lab.verify.checker.record import Line, Request, Value
 from protocol.error_codes import ErrorCode
 
 FAILURE_CODES = (
@@ -31,6 +31,14 @@ REFUSALS = frozenset(code for code in ErrorCode if code.status < SERVER_ERRORS) 
 
 LOOK_BACK_S = 300.0
 """A request from before the record, such as a drain or a shutdown, may still be at work."""
+
+
+def as_values(data: Mapping[str, Any]) -> dict[str, Value]:
+    """Return flat JSON data as a record has it."""
+    return {
+        name: tuple(map(str, value)) if isinstance(value, list | dict) else value
+        for name, value in data.items()
+    }
 
 
 class RequestRecorder:
@@ -61,8 +69,9 @@ class RequestRecorder:
                 self._journals[key] = os.fdopen(fd, "rb")
         return len(self._current) == len(running) > 0
 
-    def sample(self, lab: LabRecord) -> None:
-        self.open_journals(lab)
+    def sample(self, lab: LabRecord) -> bool:
+        """Return whether the journal of every running coordinator was read."""
+        is_complete = self.open_journals(lab)
         for key, journal in list(self._journals.items()):
             *entries, unfinished = journal.read().split(b"\n")
             journal.seek(-len(unfinished), os.SEEK_CUR)
@@ -70,6 +79,7 @@ class RequestRecorder:
                 self._record(key[0], json.loads(entry))
             if key not in self._current:
                 self._journals.pop(key).close()
+        return is_complete
 
     def close(self) -> None:
         while self._journals:
@@ -89,6 +99,8 @@ class RequestRecorder:
             path=entry.get("path"),
             target=entry.get("target"),
             size_bytes=entry.get("size_bytes"),
+            cluster=entry.get("cluster"),
+            body=None if "body" not in entry else as_values(entry["body"]),
         )
         if request.began_s > self._from_s:
             self.count += 1

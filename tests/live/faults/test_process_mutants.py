@@ -267,6 +267,23 @@ async def drain_a_saved_vm(lab):
     await works(lab, "vm")
 
 
+async def configure_and_rename(lab):
+    await lab.create_vm("vm", node="node1")
+    await works(lab, "vm")
+    await lab.run("group", "set", "vm", "Priority=3000")
+    await lab.run("vm", "set", "vm", "--notes", "keep")
+    await lab.run("vm", "set", "vm", "--processor-weight", "200")
+    await lab.run("vm", "rename", "vm", "db")
+
+
+async def drain_with_possible_owners(lab):
+    await lab.create_vm("vm", node="node1")
+    await lab.run("resource", "set", "Virtual Machine vm", "PossibleOwners=node1,node3")
+    await watch_only_the_quorum(lab)
+    await lab.run("drain", "node1")
+    await works(lab, "vm")
+
+
 TOPOLOGIES = {
     drain_with_nowhere_to_go: TOPOLOGY,
     restart_the_cluster: TOPOLOGY,
@@ -314,6 +331,9 @@ CASES = [
     ("I42", mutants.report_a_stop_without_ending_the_guest, stop),
     ("I42", mutants.forget_the_priority_in_a_migration, fail_over_without_auto_start),
     ("I43", mutants.take_a_paused_node_for_one_in_service, drain_with_nowhere_to_go),
+    ("I44", mutants.reset_the_other_settings_of_a_changed_vm, configure_and_rename),
+    ("I44", mutants.store_a_renamed_group_under_its_old_name, configure_and_rename),
+    ("I44", mutants.take_every_node_for_a_possible_owner, drain_with_possible_owners),
     ("L1", mutants.never_remove_a_dead_node, kill_after_a_quiet_time),
     ("L2", mutants.never_fail_over, kill_after_a_quiet_time),
     ("L3", mutants.remove_a_healthy_node_after_a_while, migrate_and_wait),

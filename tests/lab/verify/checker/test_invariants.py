@@ -14,6 +14,8 @@ from lab.verify.checker.record import (
     Line,
     Networks,
     Program,
+    Reading,
+    Shown,
     Status,
     Wires,
     Write,
@@ -36,6 +38,12 @@ from tests.support.lab.checker_invariants import NEVER
 WHOLE = [Wires(at=0.0, hurt=0), *knows(0.0, 1), view(0.0, 1)]
 """A lab in which nothing is broken."""
 
+NODE = Shown(at=1.0, kind="node", name="node1", fields={"weight": 1})
+WEIGHED = [
+    NODE,
+    Reading(at=1.0, began_s=0.5),
+    done("weighNode", "node1", at=2.0, body={"weight": 0}),
+]
 GONE = Program(at=50.0, name="node3", does="gone", term=1, view=1)
 LOST = [*WHOLE, *runs("node3", 1.0, 50.0), GONE]
 """node3 is killed, and with it vm1."""
@@ -127,6 +135,14 @@ CASES: dict[str, tuple[list[Line], list[Line]]] = {
     "I43": (
         [*WHOLE, done("pauseNode", "node2", at=1.0), *moved(2.0, 3.0)],
         [*WHOLE, done("pauseNode", "node2", at=2.5), *moved(2.0, 3.0)],
+    ),
+    "I44": (
+        [*WEIGHED, Reading(at=4.0, began_s=3.0, continues=True)],
+        [
+            *WEIGHED,
+            replace(NODE, at=4.0, fields={"weight": 0}),
+            Reading(at=4.0, began_s=3.0, continues=True),
+        ],
     ),
     "L1": (
         [*LOST, replace(STAYED[0], at=99.0, vm="other")],

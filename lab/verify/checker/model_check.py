@@ -1,0 +1,275 @@
+"""I44: every compared field has the value that was asked for, and changes only on request.
+
+The requests' arrivals, their replies and the readings of the API are replayed in the order of time.
+"""
+
+import json
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass
+
+from lab.verify.checker.evidence import Evidence, evidence_on
+from lab.verify.checker.finding import Counterexample, NotCheckable, counterexample
+from lab.verify.checker.model import (
+    EXISTS,
+    KINDS,
+    KINDS_WITHOUT_EXISTENCE,
+    Copy,
+    Effect,
+    Expected,
+    Key,
+    Model,
+    Open,
+    Target,
+    key_of,
+)
+from lab.verify.checker.model_transitions import EVERYTHING, RESOURCES, effects_of
+from lab.verify.checker.record import Line, Reading, Record, Request, Shown, Value
+
+ARRIVAL, READING_BEGINS, READING_ENDS, REPLY = range(4)
+"""The order of what happens at the same time, in which it counts as concurrent."""
+
+
+@dataclass(slots=True)
+class Pending:
+    """A request between its arrival and its reply."""
+
+    effects: list[Effect]
+    is_contested: bool = False
+    """A concurrent request may change the same field, so it is not known which came last."""
+
+
+def check_fields(record: Record) -> Iterator[Evidence]:
+    if not record.lines_of(Reading):
+        raise NotCheckable("the record has no readings of the cluster's objects")
+    replay = Replay(record.lines[0].at)
+    replay.run(record)
+    for kind in KINDS:
+        if replay.compared[kind]:
+            subject = f"the settings of each {kind}"
+            yield evidence_on(subject, replay.compared[kind], "fields", replay.violations[kind])
+    for request, reason in replay.unchecked.values():
+        subject = f"the effect of {_describe(request)}"
+        has_body = request.body is not None
+        yield evidence_on(subject, 0, "fields", missing=reason, is_expected=has_body)
+    last_s = record.lines_of(Reading)[-1].began_s
+    if unread := [each for each in replay.replied if (each.ended_s or 0.0) > last_s]:
+        subject = f"the effect of {_describe(unread[0])}"
+        reason = "the cluster was not read after it"
+        yield evidence_on(subject, 0, "fields", missing=reason, is_expected=True)
+
+
+class Replay:
+    def __init__(self, start_s: float) -> None:
+        self.model = Model()
+        self.compared = Counter[str]()
+        self.violations: dict[str, list[Counterexample]] = {kind: [] for kind in KINDS}
+        self.unchecked: dict[str, tuple[Request, str]] = {}
+        """For each operation, the first request whose effect is not known, and why."""
+
+        self.replied: list[Request] = []
+        """The accepted requests that have an effect on the model."""
+
+        self._start_s = start_s
+        self._pending: dict[str, Pending] = {}
+        self._refused: dict[str, list[Effect]] = {}
+        self._shown: dict[Key, Shown] = {}
+        self._has_forced_drain = False
+        """A strict cluster then moves groups even to nodes that are not possible owners."""
+
+        self._previous: Reading | None = None
+        self._in_flux: list[Target] = []
+        """What requests may have changed while the latest reading was taken."""
+
+    def run(self, record: Record) -> None:
+        steps: list[tuple[float, int, int, Line]] = []
+        for request in {line.id: line for line in record.lines_of(Request)}.values():
+            steps.append((request.began_s, ARRIVAL, request.number, request))
+            if request.ended_s is not None:
+                steps.append((request.ended_s, REPLY, request.number, request))
+        changes = dict(_changes_by_reading(record))
+        for reading in record.lines_of(Reading):
+            steps.append((reading.began_s, READING_BEGINS, reading.number, reading))
+            steps.append((reading.at, READING_ENDS, reading.number, reading))
+        for _, step, _, line in sorted(steps, key=lambda each: each[:3]):
+            if isinstance(line, Request):
+                (self._on_arrival if step == ARRIVAL else self._on_reply)(line)
+            elif step == READING_BEGINS:
+                effects = (*self._refused.values(), *(e.effects for e in self._pending.values()))
+                self._in_flux = [effect.target for each in effects for effect in each]
+            elif isinstance(line, Reading):
+                self._on_reading(line, changes[line.number])
+
+    def _on_arrival(self, request: Request) -> None:
+        effects = effects_of(self.model, request)
+        self._in_flux += (effect.target for effect in effects)
+        if request.is_refused:  # but it may be visible until it is rolled back
+            self._refused[request.id] = effects
+            return
+        if request.operation == "pauseNode" and "force" in request.options:
+            self._has_forced_drain = True
+        if request.body is None:
+            self._leave_unchecked(request, "the record lacks its body")
+        if not request.is_done:
+            self.model.allow(effects)
+            if effects:
+                self._leave_unchecked(request, "its outcome is unknown")
+            return
+        if effects and all(isinstance(effect, Open) for effect in effects):
+            self._leave_unchecked(request, "the model leaves it open")
+        arrived = Pending(effects)
+        for other in self._pending.values():
+            if any(a.target.overlaps(b.target) for a in effects for b in other.effects):
+                arrived.is_contested = True
+                other.is_contested = True
+        self._pending[request.id] = arrived
+
+    def _on_reply(self, request: Request) -> None:
+        self._refused.pop(request.id, None)
+        if (pending := self._pending.pop(request.id, None)) is None:
+            return
+        effects = pending.effects
+        if pending.is_contested:
+            self._leave_unchecked(request, "another request overlapped it")
+            for copy in (effect for effect in effects if isinstance(effect, Copy)):
+                self.model.inherit_doubts((copy.target.kind, copy.target.name or ""), copy.source)
+            effects = [each if isinstance(each, Open) else Open(each.target) for each in effects]
+        self.model.apply(effects, request)
+        if effects:
+            self.replied.append(request)
+
+    def _leave_unchecked(self, request: Request, reason: str) -> None:
+        if request.began_s >= self._start_s:
+            self.unchecked.setdefault(f"{request.operation} {reason}", (request, reason))
+
+    def _on_reading(self, reading: Reading, changes: Iterable[Shown]) -> None:
+        model = self.model
+        if not reading.continues:
+            model.apply(EVERYTHING, reading)
+        in_flux = set(self._in_flux)
+        for line in changes:
+            key = key_of(line.kind, line.name)
+            if key in self._shown and not any(target.has_object(key) for target in in_flux):
+                self._check_owner(key, self._shown[key], line)
+            self._shown[key] = line
+            model.touched.add(key)
+        keys = sorted(model.touched)
+        model.touched.clear()
+        for key in keys:
+            self._compare(key, reading, [target for target in in_flux if target.has_object(key)])
+        model.open_kinds &= {each.kind for each in in_flux if each.name is None}
+        self._in_flux = []
+        self._previous = reading
+
+    def _check_owner(self, key: Key, before: Shown, now: Shown) -> None:
+        """A group that came online on another node must be allowed there.
+
+        Only a limit that was in force at the previous reading counts, and only for a later move.
+        """
+        has_moved = before.owner not in (None, now.owner) and not before.is_busy
+        is_same_vm = before.fields.get("seed") == now.fields.get("seed")
+        if not (has_moved and is_same_vm and now.is_online) or self._has_forced_drain:
+            return
+        for part in RESOURCES:
+            name = f"{part}.possibleowners"
+            limit = self.model.objects.get(key, {}).get(name)
+            if limit is None or not isinstance(limit.value, tuple) or not limit.value:
+                continue
+            if not self._was_in_force(limit) or self.model.is_in_doubt(key, name):
+                continue
+            self.compared[key[0]] += 1
+            if now.owner not in limit.value:
+                text = (
+                    f"vm {now.name} has moved to {now.owner}, but its possible owners are "
+                    f"{', '.join(limit.value)}: {self._reason(limit)}"
+                )
+                self.violations[key[0]].append(counterexample(text, limit.since, now))
+
+    def _was_in_force(self, expected: Expected) -> bool:
+        since = expected.since
+        if isinstance(since, Request) and self._previous is not None:
+            return since.ended_s is not None and since.ended_s < self._previous.began_s
+        return isinstance(since, Reading)
+
+    def _compare(self, key: Key, reading: Reading, in_flux: list[Target]) -> None:
+        """Compare an object with the model, which then takes its values for what was open."""
+        model = self.model
+        shown = self._shown.get(key)
+        if key not in model.objects and key[0] not in model.open_kinds:
+            model.adopt(key, {EXISTS: False}, self._previous or reading)
+        expected = model.objects.setdefault(key, {})
+        if shown is not None and shown.is_busy and not expected:  # an unknown job is at work
+            model.jobs[key].add(Target(*key))
+        for target in model.jobs.get(key, ()):
+            model.forget(key, target)
+        if shown is not None and shown.is_busy:
+            in_flux = [*in_flux, *model.jobs.get(key, ())]
+        elif not in_flux:
+            model.jobs.pop(key, None)
+        if in_flux:
+            model.touched.add(key)
+        adopted = {}
+        for name, value in _values(shown).items():
+            if any(target.has_field(name) for target in in_flux):
+                continue
+            is_open = name not in expected or (name == EXISTS and key[0] in KINDS_WITHOUT_EXISTENCE)
+            if is_open:
+                adopted[name] = value
+                continue
+            if model.allows(key, name, value):  # and it may be rolled back, so it is not adopted
+                continue
+            self.compared[key[0]] += 1
+            if value != expected[name].value:
+                self._report(key, name, expected[name], value, reading)
+                adopted[name] = value
+        model.adopt(key, adopted, reading)
+        if not in_flux and model.value(key, EXISTS) is False:
+            del model.objects[key]
+
+    def _report(
+        self, key: Key, name: str, expected: Expected, value: Value, reading: Reading
+    ) -> None:
+        shown = self._shown.get(key)
+        spellings = {} if shown is None else {each.lower(): each for each in shown.fields}
+        subject = f"{key[0]} {key[1] if shown is None else shown.name}".strip()
+        if name == EXISTS:
+            found = "exists, but should not" if value else "is missing, but should exist"
+        else:
+            found = (
+                f"has {spellings[name]} = {_format(value)}, "
+                f"but should have {_format(expected.value)}"
+            )
+        text = f"{subject} {found}: {self._reason(expected)}"
+        lines = [expected.since, reading, *([] if shown is None else [shown])]
+        self.violations[key[0]].append(counterexample(text, *lines, at_s=reading.at))
+
+    def _reason(self, expected: Expected) -> str:
+        since = expected.since
+        if isinstance(since, Request):
+            return f"{_describe(since)} asked for that at {since.began_s - self._start_s:.1f} s"
+        return f"that was so at {since.at - self._start_s:.1f} s, and no request has changed it"
+
+
+def _changes_by_reading(record: Record) -> Iterator[tuple[int, list[Shown]]]:
+    """The lines of a reading that was cut off belong to none."""
+    changes: list[Shown] = []
+    for line in record.lines:
+        if isinstance(line, Shown) and line.kind in KINDS:
+            changes.append(line)
+        elif isinstance(line, Reading):
+            yield line.number, changes
+            changes = []
+
+
+def _values(shown: Shown | None) -> Mapping[str, Value]:
+    if shown is None or not shown.fields:
+        return {EXISTS: False}
+    return {EXISTS: True} | {name.lower(): value for name, value in shown.fields.items()}
+
+
+def _describe(request: Request) -> str:
+    return f"{request.operation} {request.subject}".strip()
+
+
+def _format(value: Value) -> str:
+    return json.dumps(value, ensure_ascii=False)

@@ -1,0 +1,104 @@
+"""Which fields of the API's objects the model compares, and why it leaves out the others.
+
+The recorder copies only compared fields, so an exempt one never reaches a record.
+"""
+
+from collections.abc import Mapping
+
+from protocol.api.settings import AdapterSettings, HostSettings, VmSettings
+
+VM_SETTINGS = tuple(VmSettings.__annotations__)
+HOST_SETTINGS = tuple(HostSettings.__annotations__)
+ADAPTER_SETTINGS = tuple(AdapterSettings.__annotations__)
+
+COMPARED: Mapping[str, tuple[str, ...]] = {
+    "vm": (
+        *VM_SETTINGS,
+        *("name", "memory_bytes", "compatible", "switch", "adapters", "clustered"),
+        *("workload", "fill", "seed", "guest", "kernel", "initrd", "boot", "container_image"),
+        "cap_add",
+    ),
+    "adapter": (*ADAPTER_SETTINGS, "number"),
+    "group": ("settings", "resources"),
+    "resource": ("name", "settings"),
+    "node": (
+        *HOST_SETTINGS,
+        *("name", "id", "guid", "weight", "vm_path", "vhd_path", "mac_minimum", "mac_maximum"),
+        "migration_rate_bytes_per_s",
+    ),
+    "network": (
+        *("name", "display_name", "role", "metric", "auto_metric"),
+        "migration_rate_bytes_per_s",
+    ),
+    "volume": ("name", "disk_id", "redirected", "maintenance"),
+    "affinity rule": ("name", "type", "enabled", "soft", "groups"),
+    "group set": (
+        *("name", "startup_setting", "startup_count", "startup_delay", "is_global"),
+        *("groups", "providers"),
+    ),
+}
+"""By type of response. The cluster's writable properties are compared too."""
+
+EXEMPT: Mapping[str, Mapping[str, str]] = {
+    "it may hold a secret": {"vm": "append command files"},
+    "it is measured, or reported by a node or a guest": {
+        "vm": """
+            uptime_s steps dirty_bytes_per_s busy_processors sent_bytes_per_s disk_io running holds
+            ready listening guest_contact heartbeat guest_name guest_addresses accelerator processor
+            memory_assigned_bytes memory_demand_bytes memory_status
+        """,
+        "node": """
+            joined connected incarnation memory_bytes memory_free_bytes memory_kept_bytes lease_s
+            silent_s disk_io tracker processor linux_guests linux_problem addresses routes
+            personality release
+        """,
+        "network": "state failed_interfaces interfaces",
+        "volume": "size_bytes free_bytes nodes disk_io",
+    },
+    "faults change it, and other invariants judge it": {
+        "vm": "node epoch state power_state wish saved paused configuration_state",
+        "group": "state owner epoch wish status_information PersistentState",
+        "resource": "state owner wish",
+        "node": """
+            state votes status_information stopped stopped_without_quorum quarantined_until dropouts
+            paused vms running_vms
+        """,
+        "volume": "state owner epoch resource_state fault_state",
+    },
+    "it reports on work or on failures": {
+        "vm": "attempt reason checkpoint_job shutdown_failure storage_move transfer",
+        "group": "reason moving_to failovers retry_at migration move_pending",
+        "resource": "reason restarts move_pending",
+        "node": """
+            join_reason draining drain_status drain_target drain_reason failback_status validation
+        """,
+        "volume": "being_removed moving_to reason",
+    },
+    "it is derived from other fields": {
+        "vm": """
+            guid path boot_devices highly_available shared_storage proxied has_integration_services
+        """,
+        "group": "name guid vm_guid type core preferred_owners failover_limit",
+        "resource": "guid type group core depends_on possible_owners parameters",
+        "node": "migration_slots",
+        "network": "guid csv",
+        "volume": "guid path vms",
+    },
+    "the topology sets it, and no request does": {
+        "network": "subnet gateway rate_bytes_per_s links",
+    },
+    "the model does not have it yet": {
+        "vm": """
+            home disks drives folder disk_image address ports created_at checkpoint_count
+            checkpoint_files parent_checkpoint_id parent_checkpoint_name
+        """,
+        "adapter": "mac address",
+        "resource": "maintenance disk_id",
+        "volume": "disk",
+    },
+}
+"""By reason and by type of response."""
+
+
+def exempt_fields(response: str) -> list[str]:
+    return [name for fields in EXEMPT.values() for name in fields.get(response, "").split()]
