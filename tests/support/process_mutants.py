@@ -407,8 +407,14 @@ def reset_the_other_settings_of_a_changed_vm(reconfigure):
 
 
 @mutant_of("coordinator.vms.reconfigure")
-def store_a_renamed_group_under_its_old_name(reconfigure):
-    reconfigure.group_key = lambda _name: "group/vm"
+def leave_the_group_behind_in_a_rename(reconfigure):
+    prepare = reconfigure.RenameVmPlan.prepare
+
+    def mutated(self, state):
+        writes = prepare(self, state)
+        return replace(writes, puts=writes.puts[:2])
+
+    reconfigure.RenameVmPlan.prepare = mutated
 
 
 @mutant_of("coordinator.store.group_rows")

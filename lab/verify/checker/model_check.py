@@ -94,9 +94,8 @@ class Replay:
         for _, step, _, line in sorted(steps, key=lambda each: each[:3]):
             if isinstance(line, Request):
                 (self._on_arrival if step == ARRIVAL else self._on_reply)(line)
-            elif step == READING_BEGINS:
-                effects = (*self._refused.values(), *(e.effects for e in self._pending.values()))
-                self._in_flux = [effect.target for each in effects for effect in each]
+            elif isinstance(line, Reading) and step == READING_BEGINS:
+                self._on_reading_begins(line)
             elif isinstance(line, Reading):
                 self._on_reading(line, changes[line.number])
 
@@ -142,10 +141,14 @@ class Replay:
         if request.began_s >= self._start_s:
             self.unchecked.setdefault(f"{request.operation} {reason}", (request, reason))
 
+    def _on_reading_begins(self, reading: Reading) -> None:
+        if not reading.continues:
+            self.model.apply(EVERYTHING, reading)
+        under_way = (*self._refused.values(), *(each.effects for each in self._pending.values()))
+        self._in_flux = [effect.target for effects in under_way for effect in effects]
+
     def _on_reading(self, reading: Reading, changes: Iterable[Shown]) -> None:
         model = self.model
-        if not reading.continues:
-            model.apply(EVERYTHING, reading)
         in_flux = set(self._in_flux)
         for line in changes:
             key = key_of(line.kind, line.name)

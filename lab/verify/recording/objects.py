@@ -26,7 +26,7 @@ TIMEOUT_S = 3.0
 QUIET_INTERVAL_S = 3.0
 """How often the objects are read while no request arrives."""
 
-TIME_SHARE = 0.1
+TIME_SHARE = 0.25
 """The share of the time that reading may take, which limits its cost in a large cluster."""
 
 PATHS = {"node": "/nodes", "network": "/networks", "volume": "/volumes"}

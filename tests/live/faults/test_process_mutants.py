@@ -269,10 +269,10 @@ async def drain_a_saved_vm(lab):
 
 async def configure_and_rename(lab):
     await lab.create_vm("vm", node="node1")
-    await works(lab, "vm")
+    await watch_only_the_quorum(lab, for_s=2)
     await lab.run("group", "set", "vm", "Priority=3000")
     await lab.run("vm", "set", "vm", "--notes", "keep")
-    await lab.run("vm", "set", "vm", "--processor-weight", "200")
+    await lab.run("vm", "set", "vm", "--tags", "tier=db")
     await lab.run("vm", "rename", "vm", "db")
 
 
@@ -332,7 +332,7 @@ CASES = [
     ("I42", mutants.forget_the_priority_in_a_migration, fail_over_without_auto_start),
     ("I43", mutants.take_a_paused_node_for_one_in_service, drain_with_nowhere_to_go),
     ("I44", mutants.reset_the_other_settings_of_a_changed_vm, configure_and_rename),
-    ("I44", mutants.store_a_renamed_group_under_its_old_name, configure_and_rename),
+    ("I44", mutants.leave_the_group_behind_in_a_rename, configure_and_rename),
     ("I44", mutants.take_every_node_for_a_possible_owner, drain_with_possible_owners),
     ("L1", mutants.never_remove_a_dead_node, kill_after_a_quiet_time),
     ("L2", mutants.never_fail_over, kill_after_a_quiet_time),

@@ -112,6 +112,13 @@ def test_allowed_history_is_no_violation(case):
     assert not finding(*START, *ALLOWED[case]).counterexamples
 
 
+def test_vm_that_is_created_during_the_first_reading_is_checked():
+    create = done("createVm", at=0.8, body={"name": "vm1"})
+    lines = [create, reading(1.0, continues=False), SET_A, *shows(5.0)]
+
+    assert verdict("I44", lines) is Verdict.BROKEN
+
+
 def test_violation_names_the_request_both_values_and_the_time_once():
     request = done("setGroup", at=2.0, body={"priority": 0})
 
