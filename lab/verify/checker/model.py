@@ -4,12 +4,12 @@ It starts from what the API first shows, and only the effects of requests change
 an expected value is *open*: it is not compared, and takes the value of the next reading.
 """
 
+import unicodedata
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
 from lab.verify.checker.record import Line, Value
-from protocol.naming import name_key
 
 Key = tuple[str, str]
 """An object's kind, and the key of its name."""
@@ -21,6 +21,11 @@ CLUSTER: Key = ("cluster", "")
 KINDS = ("cluster", "node", "vm", "network", "volume", "affinity rule", "group set")
 KINDS_WITHOUT_EXISTENCE = ("network", "volume")
 """Networks come from the topology, and a volume comes and goes some time after the reply."""
+
+
+def name_key(name: str) -> str:
+    """Names are compared without regard to case and Unicode form."""
+    return unicodedata.normalize("NFD", name.upper()).casefold()
 
 
 def key_of(kind: str, name: str) -> Key:

@@ -236,13 +236,13 @@ class Replay:
         spellings = {} if shown is None else {each.lower(): each for each in shown.fields}
         subject = f"{key[0]} {key[1] if shown is None else shown.name}".strip()
         if name == EXISTS:
-            found = "exists, but should not" if value else "is missing, but should exist"
+            difference = "exists, but should not" if value else "is missing, but should exist"
         else:
-            found = (
+            difference = (
                 f"has {spellings[name]} = {_format(value)}, "
                 f"but should have {_format(expected.value)}"
             )
-        text = f"{subject} {found}: {self._reason(expected)}"
+        text = f"{subject} {difference}: {self._reason(expected)}"
         lines = [expected.since, reading, *([] if shown is None else [shown])]
         self.violations[key[0]].append(counterexample(text, *lines, at_s=reading.at))
 

@@ -5,11 +5,36 @@ The recorder copies only compared fields, so an exempt one never reaches a recor
 
 from collections.abc import Mapping
 
-from protocol.api.settings import AdapterSettings, HostSettings, VmSettings
 
-VM_SETTINGS = tuple(VmSettings.__annotations__)
-HOST_SETTINGS = tuple(HostSettings.__annotations__)
-ADAPTER_SETTINGS = tuple(AdapterSettings.__annotations__)
+def words(text: str) -> tuple[str, ...]:
+    return tuple(text.split())
+
+
+VM_SETTINGS = words("""
+    memory_in_use dynamic_memory memory_minimum memory_maximum memory_buffer memory_priority
+    memory_demand processor_count notes tags processor_reserve processor_limit processor_weight
+    processor_demand network_demand resource_metering threads_per_core processors_per_numa_node
+    numa_nodes_per_socket nested_virtualization older_systems_compatible host_resource_protection
+    start_action start_delay_s stop_action critical_error_action critical_error_timeout_min
+    smart_paging_path lock_on_disconnect session_transport com1_path com1_debugger com2_path
+    com2_debugger configuration_in_parent configuration_folder guest_cache_types low_mmio_space
+    high_mmio_space memory_per_numa_node heartbeat_service shutdown_service data_exchange_service
+    time_sync_service backup_service guest_file_service checkpoint_type automatic_checkpoints
+    checkpoint_path generation version boot_order num_lock secure_boot secure_boot_template
+    network_boot_protocol console_mode pause_after_boot_failure scsi_controllers
+""")
+HOST_SETTINGS = words("""
+    numa_spanning enhanced_session_mode storage_migrations_max migrations_max migration_performance
+    migration_enabled migration_authentication migration_any_network migration_networks
+    metering_interval_hours memory_reserve_mb logical_processors
+""")
+ADAPTER_SETTINGS = words("""
+    name switch static_mac legacy vlan_mode vlan_id secondary_vlan_id vlan_list mac_spoofing
+    dhcp_guard router_guard port_mirroring ieee_priority_tag allow_teaming device_naming
+    protected_network maximum_bandwidth minimum_bandwidth bandwidth_weight vmq_weight iov_weight
+    iov_queue_pairs iov_interrupt_moderation ipsec_offload_max_sa storm_limit
+    dynamic_ip_address_limit isolation_mode isolation_id allow_untagged multi_tenant_stack acls
+""")
 
 COMPARED: Mapping[str, tuple[str, ...]] = {
     "vm": (

@@ -18,10 +18,10 @@ from lab.verify.checker.model import (
     Open,
     Target,
     key_of,
+    name_key,
 )
-from lab.verify.checker.model_fields import ADAPTER_SETTINGS, HOST_SETTINGS, VM_SETTINGS
+from lab.verify.checker.model_fields import ADAPTER_SETTINGS, HOST_SETTINGS, VM_SETTINGS, words
 from lab.verify.checker.record import Request, Value
-from protocol.naming import name_key
 
 Body = Mapping[str, Value]
 Transition = Callable[[Model, Request, Body], Iterable[Effect]]
@@ -197,12 +197,12 @@ def _set_group(model: Model, request: Request, body: Body) -> Iterator[Effect]:
 
 def _find_resource(model: Model, name: str) -> list[tuple[str | None, str]]:
     """Return the VM and the part that a resource is, or all that it may be."""
-    found: list[tuple[str | None, str]] = []
+    matches: list[tuple[str | None, str]] = []
     for part, resource_type in RESOURCES.items():
         key: Key = key_of("vm", name[len(resource_type) + 1 :])
         if name_key(str(model.value(key, f"{part}.name"))) == name_key(name):
-            found.append((key[1], part))
-    return found if len(found) == 1 else [(None, part) for part in RESOURCES]
+            matches.append((key[1], part))
+    return matches if len(matches) == 1 else [(None, part) for part in RESOURCES]
 
 
 def _set_resource(model: Model, request: Request, body: Body) -> Iterator[Effect]:
@@ -248,7 +248,7 @@ def _is_clustered(is_clustered: bool) -> Transition:
     return transition
 
 
-CHANGE_NO_COMPARED_FIELD = """
+CHANGE_NO_COMPARED_FIELD = words("""
     startVm stopVm pauseVm resumeVm shutDownVm saveVm discardState moveStoppedVm resetMetering
     startGroup stopGroup moveGroup refreshGroup resetGroupFailures
     startResource stopResource failResource
@@ -262,7 +262,7 @@ CHANGE_NO_COMPARED_FIELD = """
     addDisk removeDisk moveDisk forceDisk clearReservation moveVolume checkVolume reserveSpace
     createVhd deleteVhd deleteVhdFile resizeVhd compactVhd mergeVhd setVhdParent convertVhd
     copyVhd moveVhd importVhd mountVhd
-""".split()  # noqa: SIM905 - a list would take a line for each name
+""")
 
 MAY_CHANGE_EVERYTHING = (
     *("formCluster", "addCluster", "removeCluster", "forceQuorum", "updateFunctionalLevel"),
