@@ -34,6 +34,9 @@ from lab.process.home import read_record as read_lab
 from lab.topology.importing.cluster import import_cluster
 from lab.topology.importing.collected import load_collected
 from lab.topology.topology import load_topology
+from lab.verify.checker.evidence import overall_verdict
+from lab.verify.checker.finding import Verdict
+from lab.verify.checker.model_check import check_fields
 from lab.verify.checker.record import read_record, serialize_line
 from protocol.names import DEVICE_STATE_BYTES
 from protocol.traces.io.files import load_trace
@@ -389,6 +392,19 @@ def test_run_record_is_read_whole(release, name, releases):
         entry["what"] for entry in before
     }
     assert_kept(leaves(before), leaves(now))
+
+
+def test_run_record_with_readings_is_read_whole_and_judged(tmp_path):
+    name = "modelled-record.jsonl"
+    path = unpack_files(tmp_path, name, release="b54f4143") / name
+    text = path.read_text().splitlines(keepends=True)
+
+    record = read_record(text)
+
+    before = [json.loads(line, parse_float=read_number) for line in text]
+    now = [json.loads(serialize_line(line), parse_float=read_number) for line in record.lines]
+    assert_kept(leaves(before), leaves(now))
+    assert overall_verdict(check_fields(record)) is Verdict.KEPT
 
 
 @pytest.mark.parametrize("release", SINCE_0_2)
