@@ -2,6 +2,7 @@
 
 import dataclasses
 import json
+import re
 from collections.abc import Iterable, Mapping
 
 from protocol.errors import Refused
@@ -69,7 +70,11 @@ def export_disk_path(vm: VmName, number: int) -> str:
 
 
 def format_export_configuration(
-    vm: VmName, spec: VmSpec, settings: Iterable[tuple[str, bytes]], has_checkpoints: bool = False
+    vm: VmName,
+    spec: VmSpec,
+    settings: Iterable[tuple[str, bytes]],
+    has_checkpoints: bool = False,
+    export_id: str = "",
 ) -> str:
     """Serialise the configuration of an export, which `hvlab vm import` reads.
 
@@ -78,6 +83,7 @@ def format_export_configuration(
     content: dict[str, object] = {
         # A reader that knows no checkpoints would take the bases for the whole disks.
         **({"format": EXPORT_FORMAT, "checkpoints": True} if has_checkpoints else {"format": 1}),
+        **({"export_id": export_id} if export_id else {}),
         "name": vm,
         "memory_bytes": spec.memory_bytes,
         "workload": format_workload(spec.workload),
@@ -98,6 +104,13 @@ def format_export_configuration(
     if hardware:
         content["hardware"] = hardware
     return json.dumps(content, indent=1)
+
+
+def read_export_id(text: str) -> str:
+    """Return what tells an export from others of its VM. Those of 0.9.0 and earlier have none."""
+    export_id = parse_json(text).get("export_id")
+    is_valid = isinstance(export_id, str) and re.fullmatch("[0-9a-f]{16}", export_id)
+    return export_id if is_valid else ""
 
 
 def exported_kind(disk: VmDisk) -> VhdKind:

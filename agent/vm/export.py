@@ -87,6 +87,7 @@ class Transfers:
                 reason=event.reason,
                 tree=event.tree,
                 target_was_free=event.target_was_free,
+                export_id=event.export_id,
             )
             return self._end((event.vm, event.transfer), copied)
         if event.effect is Effect.UNKNOWN:  # the next repeat of the order runs the job again

@@ -52,6 +52,7 @@ class FilesCopied:
     reason: str = ""
     tree: Tree | None = None
     target_was_free: bool = False
+    export_id: str = ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -21,6 +21,7 @@ from protocol.names import (
     NodeName,
     Term,
     ViewNumber,
+    VmDisk,
     VmName,
     VolumeName,
     VoteConfig,
@@ -498,14 +499,25 @@ def vhd_changed(path: str, change: str, vm: VmName | None = None) -> LogEntry:
     return LogEntry(EventId.VHD_CHANGED, "info", f"Virtual disk {path} was {change}.", vm=vm)
 
 
-def vhd_attached(path: str, vm: VmName, number: int) -> LogEntry:
+def vhd_copied(path: str, change: str, source: VmDisk, copy: VmDisk) -> LogEntry:
+    details = {"vhd": _file_of(copy), "copied_from": _file_of(source)}
+    return replace(vhd_changed(path, change), details=details)
+
+
+def _file_of(disk: VmDisk) -> str:
+    return f"{disk.volume}/{disk.path}"
+
+
+def vhd_attached(path: str, vm: VmName, number: int, existing: VmDisk | None) -> LogEntry:
     entry = vhd_changed(path, f"attached to VM {vm}", vm)
-    return replace(entry, details={"attached_disk": number})
+    file = {} if existing is None else {"vhd": _file_of(existing)}
+    return replace(entry, details={"attached_disk": number, **file})
 
 
-def vhd_detached(path: str, vm: VmName, number: int, is_deleted: bool) -> LogEntry:
+def vhd_detached(path: str, vm: VmName, number: int, disk: VmDisk, is_deleted: bool) -> LogEntry:
     entry = vhd_changed(path, f"detached from VM {vm}{' and deleted' if is_deleted else ''}", vm)
-    return replace(entry, details={"detached_disk": number})
+    kept = {} if is_deleted else {"vhd": _file_of(disk)}
+    return replace(entry, details={"detached_disk": number, **kept})
 
 
 def vhd_job_started(path: str, verb: str, node: NodeName) -> LogEntry:
@@ -842,7 +854,7 @@ def transfer_started(vm: VmName, node: NodeName, folder: str, is_import: bool) -
 
 
 def transfer_ended(
-    vm: VmName, node: NodeName, folder: str, is_import: bool, reason: str
+    vm: VmName, node: NodeName, folder: str, is_import: bool, reason: str, export_id: str = ""
 ) -> LogEntry:
     detail = "imported from" if is_import else "exported to"
     if reason:
@@ -851,6 +863,8 @@ def transfer_ended(
     details = {"imported_from": posixpath.normpath(folder)}
     if not is_import:
         details = {"exported_to": posixpath.normpath(f"{folder}/{file_name(vm)}")}
+    if export_id:
+        details["export_id"] = export_id
     text = f"{vm} was {detail} {folder}."
     return LogEntry(EventId.TRANSFER_PROGRESSED, "info", text, node, vm, details=details)
 

@@ -117,7 +117,13 @@ def on_report(context: CoreContext, agent: Agent, report: TransferReport) -> Non
         context.writer.put(targets.RecordTargetFree(report.vm, target, transfer=report.transfer))
     if not isinstance(report, TransferProgress):
         if transfer is not None:
-            ending = EndTransfer(report.vm, report.transfer, report.reason, tree=report.tree)
+            ending = EndTransfer(
+                report.vm,
+                report.transfer,
+                report.reason,
+                tree=report.tree,
+                export_id=report.export_id,
+            )
             context.writer.put(ending)
     elif transfer is not None and transfer.is_open:
         progress = report.transfer, report.copied_bytes, report.total_bytes

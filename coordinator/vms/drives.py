@@ -241,10 +241,11 @@ class SetDrivePlan(_DrivePlan[SetDrive]):
         )
         others = (put for put in added.puts if put[0] != key)
         (attached,) = added.log_entries
+        details = {**attached.details, "attached_disk": index + 1}
         return replace(
             added,
             puts=((key, changed.data()), *others, *detach_puts(state, vm, old)),
-            log_entries=(replace(attached, details={"attached_disk": index + 1}),),
+            log_entries=(replace(attached, details=details),),
         )
 
 

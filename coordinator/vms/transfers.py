@@ -163,6 +163,7 @@ class EndTransfer(RequestPlan):
     cancelled: bool = False
     request: RequestId | None = None
     tree: Tree | None = None
+    export_id: str = ""
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined | None:
         vm = core_state.cache.vms.get(self.vm)
@@ -179,7 +180,7 @@ class EndTransfer(RequestPlan):
             ended_at=core_state.steady,
         )
         log_entry = entries.transfer_ended(
-            vm.name, transfer.node, transfer.folder, transfer.inwards, self.reason
+            vm.name, transfer.node, transfer.folder, transfer.inwards, self.reason, self.export_id
         )
         if transfer.inwards and self.reason:
             if not transfer.target_was_free:  # files there may be another's

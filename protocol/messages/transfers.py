@@ -66,3 +66,6 @@ class TransferEnded(Header):
 
     target_was_free: bool = field(default=False, metadata={"optional": True})
     """Repeats what a `TransferProgress` implies, in case that was lost."""
+
+    export_id: str = field(default="", metadata={"optional": True})
+    """The id in the export that was written or read."""

@@ -31,6 +31,7 @@ control block, one per VM, native byte order
        192  revision   worker   the revision of those requests that is in force
        200  clock      worker   the guest's time minus the host's at its last request, signed µs
        208  freeze     agent    1: the guest is to keep its file systems frozen
+       240  lost data  worker   1: the guest has ended because it found lost or torn data
        248  applied    worker   the value of `spec` that it has applied
        256  span log   worker   the newest 32 spans: start and end in ns, the holds that ended it
       1024  reason     worker   exit reason: a length word, then UTF-8
@@ -75,6 +76,7 @@ _FREEZE = 26
 _CLOCK_UNCERTAINTY = 27
 _GUEST_BEHIND = 28
 _QEMU_STOPPED = 29
+_LOST_DATA = 30
 _SPAN_LOG = 32
 _SPAN_WORDS = 3
 _SPAN_BEGAN, _SPAN_ENDED, _SPAN_HOLDS = range(_SPAN_WORDS)
@@ -285,6 +287,10 @@ class ControlBlock(_SharedPage):
         return bool(self._words[_BOOT])
 
     @property
+    def has_lost_data(self) -> bool:
+        return bool(self._words[_LOST_DATA])
+
+    @property
     def is_dismissed(self) -> bool:
         return bool(self._words[_DISMISSED])
 
@@ -373,6 +379,9 @@ class ControlBlock(_SharedPage):
 
     def set_spec_applied(self) -> None:
         self._words[_SPEC_APPLIED] = self._words[_SPEC]
+
+    def set_lost_data(self) -> None:
+        self._words[_LOST_DATA] = 1
 
     def set_loaded(self) -> None:
         self._words[_LOADED] = 1

@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import secrets
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from pathlib import Path
 from typing import Any
@@ -17,6 +18,7 @@ from agent.vm.configuration import (
     export_disk_path,
     exported_kind,
     format_export_configuration,
+    read_export_id,
 )
 from agent.vm.export_events import (
     CopyFiles,
@@ -120,7 +122,14 @@ class TransferRunner:
         del self._copies[vm, transfer]
         has_tree = copy.order.is_import and copy.tree.revision
         self._feed(
-            FilesCopied(vm, transfer, reason, copy.tree if has_tree else None, copy.target_was_free)
+            FilesCopied(
+                vm,
+                transfer,
+                reason,
+                tree=copy.tree if has_tree else None,
+                target_was_free=copy.target_was_free,
+                export_id=copy.export_id,
+            )
         )
 
 
@@ -140,6 +149,7 @@ class CopyJob:
         self._checkpoint = checkpoint
         self.is_wanted = True
         self.target_was_free = False
+        self.export_id = ""
         self._storage = storage
         self._feed = feed
         self._loop = asyncio.get_running_loop()
@@ -211,7 +221,10 @@ class CopyJob:
             await self._copy_checkpoints(
                 self._location(spec), bases_of(spec), exported, self._exported_bases(folder)
             )
-        text = format_export_configuration(vm, spec, self.order.settings, not self.tree.is_empty)
+        self.export_id = secrets.token_hex(8)
+        text = format_export_configuration(
+            vm, spec, self.order.settings, not self.tree.is_empty, self.export_id
+        )
         await export_folder.write_text(NO_VOLUME, configuration_path(folder), text)
 
     async def _export_disk(
@@ -253,6 +266,7 @@ class CopyJob:
         vm, folder = self.order.vm, VmName(manifest.parent.name)
         if text := await export_folder.read_text(NO_VOLUME, f"/{folder}/{manifest.name}"):
             check_export_format(text, vm)
+            self.export_id = read_export_id(text)
         self.tree = await CheckpointFiles(export_folder, NO_VOLUME, folder).read_tree()
         if text and parse_json(text).get("checkpoints") and self.tree.is_empty:
             raise Refused(f"The export of {vm} is incomplete: {tree_path(folder)} is missing.")

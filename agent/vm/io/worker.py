@@ -10,6 +10,7 @@ import select
 from dataclasses import dataclass, replace
 
 from agent.guests import create_guest
+from agent.guests.disk_guest import DataLost
 from agent.guests.disk_queue import DiskQueue
 from agent.guests.pacing import SLEEP_MAX_S, PacedGuest
 from agent.guests.replay import Replay
@@ -169,6 +170,9 @@ class Worker:
                 self._disconnect_adapter()
         except AgentGone:
             return EXIT_AGENT_GONE
+        except DataLost as error:
+            self._control.set_lost_data()
+            return self._report_exit(EXIT_FAILED, str(error))
         except (ClusterError, OSError) as error:
             return self._report_exit(EXIT_FAILED, str(error))
 

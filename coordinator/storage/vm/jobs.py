@@ -10,6 +10,7 @@ from typing import Any, TypeVar
 
 from coordinator.connectivity.agents import Agent
 from coordinator.eventlog import entries
+from coordinator.eventlog.entries import LogEntry
 from coordinator.preconditions import check_vm_idle
 from coordinator.requests import Declined, Request, Response
 from coordinator.storage.disks import queries
@@ -230,13 +231,20 @@ class EndJob(InternalPlan):
             return None
         if self.reason:
             return _failure_writes(core_state, job, self.reason, self.effect)
-        subject = subject_of(core_state, job)
         rows = _changed_rows(core_state, job)
         return WriteSet(
             puts=tuple((key, data) for key, data in rows.items() if data is not None),
             deletes=(job.key, *(key for key, data in rows.items() if data is None)),
-            log_entries=(entries.vhd_changed(subject, job.verb),),
+            log_entries=(_completion_entry(core_state, job),),
         )
+
+
+def _completion_entry(state: CoreState, job: DiskJobRow) -> LogEntry:
+    subject = subject_of(state, job)
+    step = job.steps[-1]
+    if step.source and step.action in (VhdAction.COPY_FILE, VhdAction.MOVE_FILE):
+        return entries.vhd_copied(subject, job.verb, step.source, step.disk)
+    return entries.vhd_changed(subject, job.verb)
 
 
 def _failure_writes(state: CoreState, job: DiskJobRow, reason: str, effect: Effect) -> WriteSet:

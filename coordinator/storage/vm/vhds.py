@@ -374,6 +374,7 @@ class AddVmDiskPlan(Operation[AddVmDisk]):
         if refusal := unemulated.check(HARD_DRIVE_SETTINGS, drive):
             return refusal
         changed = firmware.with_drives(replace(changed, spec=vm.spec), spec)
+        existing = disk if self.body.path else None
         rollback = Rollback(vm.spec, vm.settings, detached=vhd if self.body.path else None)
         changed = hot_plug.begin(changed, HotPlug(rollback))
         path = usage.full_path(core_state, row, vhd.path)
@@ -381,7 +382,7 @@ class AddVmDiskPlan(Operation[AddVmDisk]):
             read_set=(disk_key(row.id),),
             puts=((vm_key(vm.name), changed.data()),),
             deletes=(vhd.key,) if self.body.path else (),
-            log_entries=(entries.vhd_attached(path, vm.name, len(disks)),),
+            log_entries=(entries.vhd_attached(path, vm.name, len(disks), existing),),
             revised=vm.name if vm.live else None,
         )
 
@@ -443,7 +444,7 @@ class RemoveVmDiskPlan(Operation[RemoveVmDisk]):
         path = usage.full_path(core_state, row, disk.path)
         return WriteSet(
             puts=((vm_key(vm.name), changed.data()), *puts),
-            log_entries=(entries.vhd_detached(path, vm.name, index + 1, is_deleted),),
+            log_entries=(entries.vhd_detached(path, vm.name, index + 1, disk, is_deleted),),
             revised=vm.name if vm.live else None,
         )
 

@@ -2,6 +2,7 @@
 
 A history lasts as long as a disk must keep what was written to it. It follows the disk when its VM
 is renamed, its files move or its position changes, and ends when a user replaces its contents.
+One that begins with a checkpoint, an export or a copy of the VM's own disk inherits their writes.
 """
 
 import enum
@@ -40,7 +41,7 @@ class Ending(enum.Enum):
 class History:
     vm: str
     source: "History | None" = None
-    """The history of which a checkpoint or an export was restored to begin this one."""
+    """The history of which a checkpoint, an export or a file was restored to begin this one."""
 
     copied: Interval = (math.inf, math.inf)
     """That copy has what the source held at some moment of this interval."""
@@ -65,20 +66,54 @@ class _Change:
     restores: tuple[str, Interval] | None = None
     """The VM whose disks were copied, and when."""
 
+    attaches: str | None = None
+    """The file that the disk has from now on."""
+
+    keeps: str | None = None
+    """The file in which the old disk's data stays."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Snapshot:
+    """What a history held at one moment."""
+
+    history: History
+    at_s: float
+
 
 class Histories:
     """Finds the history of the disk that a VM had at a position and a time."""
 
     def __init__(self, record: Record) -> None:
         positions = [line.disk for line in record.lines_of(Access)]
+        positions += [event.attached_disk or 1 for event in record.events(EventId.VHD_CHANGED)]
+        self._record = record
         self._count = max(positions, default=1)
+        self._detached: dict[str, _Snapshot] = {}
+        """The content of the files that no VM has, where it is known."""
+
         self._layouts: dict[str, list[tuple[float, list[History]]]] = {}
         self.restored: list[tuple[History, int]] = []
         """The histories that have a source, oldest first, each with its position."""
 
         changes = [*_logged_changes(record), *_requested_changes(record), *_restores(record)]
-        for change in sorted(changes, key=lambda change: change.at_s):
-            self._apply(change)
+        steps: list[tuple[float, _Change | Event | Request | Storage]] = [
+            *((change.at_s, change) for change in changes),
+            *((request.began_s, request) for request in accepted_requests(record)),
+            *((line.at, line) for line in record.lines_of(Storage)),
+            *((event.at, event) for event in record.lines_of(Event) if event.copied_from),
+        ]
+        for _, step in sorted(steps, key=lambda step: step[0]):
+            match step:
+                case _Change():
+                    self._apply(step)
+                case Request():
+                    self._forget_changed_files(step)
+                case Storage():  # a VM that is created with a file logs no attachment
+                    for file in step.files:
+                        self._detached.pop(file, None)
+                case Event(vhd=str(target), copied_from=str(source)):
+                    self._copy(source, target, step.at)
 
     def at(self, vm: str, position: int, when_s: float) -> History | None:
         """Return None for a position that no guest has used."""
@@ -94,13 +129,22 @@ class Histories:
     def _apply(self, change: _Change) -> None:
         layouts = self._layouts_of(change.vm)
         only = None if change.file is None else self.at(change.vm, *change.file)
+        attached = self._detached.pop(change.attaches, None) if change.attaches else None
+        if change.ending is Ending.DATABASE_CHANGED:
+            self._detached.clear()
         disks = []
         for position, old in enumerate(layouts[-1][1], start=1):
             if change.position not in (None, position) or (change.file and old is not only):
                 disks.append(old)
                 continue
             old.ending = change.ending
-            if change.restores is not None:
+            if change.keeps:
+                self._detached[change.keeps] = _Snapshot(old, change.at_s)
+            # Another VM's guest may number its blocks differently.
+            if attached is not None and attached.history.vm == change.vm:
+                disks.append(History(change.vm, attached.history, (attached.at_s, attached.at_s)))
+                self.restored.append((disks[-1], position))
+            elif change.restores is not None:
                 source_vm, copied = change.restores
                 disks.append(History(change.vm, self.at(source_vm, position, copied[0]), copied))
                 self.restored.append((disks[-1], position))
@@ -108,6 +152,44 @@ class Histories:
                 disks.append(History(change.vm))
         disks += [History(change.vm) for _ in range(self._count - len(disks))]
         layouts.append((change.at_s, disks))
+
+    def _forget_changed_files(self, request: Request) -> None:
+        may_change = "Vhd" in request.operation and request.operation != "compactVhd"
+        if not may_change or "dry_run" in request.options:
+            return
+        if request.path is None or request.operation == "mergeVhd":  # it may be any file
+            self._detached.clear()
+        is_only_read = request.operation in ("copyVhd", "convertVhd", "moveVhd")
+        changed = [request.target or ""] + ([] if is_only_read else [request.path or ""])
+        for file in list(self._detached):
+            if any(_may_be_same_file(path, file) for path in changed):
+                del self._detached[file]
+
+    def _copy(self, source: str, target: str, at_s: float) -> None:
+        """Give the target the source's content, and its VM a new history if it has one."""
+        snapshot = self._detached.get(source)
+        if (disk := _disk_with_file(self._record, source, at_s)) is not None:
+            history = self.at(*disk, at_s)
+            snapshot = None if history is None else _Snapshot(history, at_s)
+        if snapshot is None:
+            return
+        self._detached[target] = snapshot
+        if (disk := _disk_with_file(self._record, target, at_s)) is not None:
+            vm, position = disk
+            self._apply(_Change(at_s, vm, Ending.REPLACED, position, attaches=target))
+
+
+def _disk_with_file(record: Record, file: str, when_s: float) -> tuple[str, int] | None:
+    """Return the VM that had a file, and its position, unless the last poll may be outdated."""
+    latest = {line.vm: line for line in record.lines_of(Storage) if line.at < when_s}
+    holders = [line for line in latest.values() if file in line.files]
+    if not holders:
+        return None
+    line = max(holders, key=lambda line: line.at)
+    for event in record.lines_about(line.vm, Event):
+        if line.at < event.at < when_s and (event.attached_disk or event.detached_disk):
+            return None
+    return line.vm, list(line.files).index(file) + 1
 
 
 def _vms_that_are_off(record: Record, when_s: float) -> set[str]:
@@ -126,9 +208,20 @@ def _logged_changes(record: Record) -> Iterator[_Change]:
     has_requests = bool(record.lines_of(Outside))
     for event in record.events(*FILE_EVENTS):
         if event.vm and event.detached_disk:
-            yield _Change(event.at, event.vm, Ending.DETACHED, event.detached_disk, moves_up=True)
+            # A running guest may write to the disk until its node has unplugged it.
+            kept = event.vhd if event.vm in _vms_that_are_off(record, event.at) else None
+            yield _Change(
+                event.at,
+                event.vm,
+                Ending.DETACHED,
+                event.detached_disk,
+                moves_up=True,
+                keeps=kept,
+            )
         elif event.vm and event.attached_disk:
-            yield _Change(event.at, event.vm, Ending.DETACHED, event.attached_disk)
+            yield _Change(
+                event.at, event.vm, Ending.DETACHED, event.attached_disk, attaches=event.vhd
+            )
         elif event.vm or not has_requests:  # an older release does not say which disk it was
             for vm in _vms_that_are_off(record, event.at):
                 if event.vm in (vm, None):
@@ -196,9 +289,9 @@ def _restores(record: Record) -> Iterator[_Change]:
             restores = None if copied is None else (event.vm, copied)
             yield _Change(event.at, event.vm, Ending.REVERTED, restores=restores)
         elif event.exported_to:
-            exports[event.exported_to] = event
+            exports[event.export_id or event.exported_to] = event  # older releases log no id
         elif event.imported_from:
-            export = exports.get(event.imported_from)
+            export = exports.get(event.export_id or event.imported_from)
             restores = None
             if export and export.vm:
                 restores = (export.vm, (export.at, export.at))  # a VM is off while it is exported

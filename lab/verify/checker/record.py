@@ -108,6 +108,9 @@ class Guest(Line):
     ended_by: Literal["guest", "agent"] | None = None
     """Who ended a copy that is gone. None if it crashed, or was killed from outside."""
 
+    lost_data: str | None = None
+    """The error of a workload that has ended because it found lost or torn data."""
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Owner(Line):
@@ -309,6 +312,9 @@ class Event(Line):
     period_s: float | None = None
     exported_to: str | None = None
     imported_from: str | None = None
+    export_id: str | None = None
+    vhd: str | None = None
+    copied_from: str | None = None
     renamed_from: str | None = None
     attached_disk: int | None = None
     detached_disk: int | None = None

@@ -16,7 +16,7 @@ from lab.verify.checker.disruptions import missed_arrivals
 from lab.verify.checker.evidence import Evidence, evidence_on
 from lab.verify.checker.finding import Counterexample, NotCheckable, counterexample
 from lab.verify.checker.histories import Histories, History
-from lab.verify.checker.record import Access, ReadBack, Record
+from lab.verify.checker.record import Access, Guest, ReadBack, Record
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,6 +106,7 @@ def check_writes(record: Record) -> Iterator[Evidence]:
 class WriteCheck:
     def __init__(self, record: Record) -> None:
         self._record = record
+        self._histories = Histories(record)
         accesses = record.lines_of(Access)
         self._replaced_s = replacement_times(accesses)
         latest_first = sorted(accesses, key=lambda line: line.began_s, reverse=True)
@@ -118,6 +119,7 @@ class WriteCheck:
 
     def run(self) -> Iterator[Evidence]:
         self._divide_into_histories()
+        yield from self._judge_reported_losses()
         tallies: defaultdict[tuple[str, int], Tally] = defaultdict(Tally)
         for history, position in self._positions.items():
             tally = tallies[history.vm, position]
@@ -135,6 +137,28 @@ class WriteCheck:
             if evidence.examined or evidence.missing or evidence.violations:  # else only read
                 yield evidence
 
+    def _judge_reported_losses(self) -> Iterator[Evidence]:
+        """Believe a workload that finds lost or torn data, if the disk has its own writes.
+
+        A disk that a user has shrunk or replaced begins a history without any. The workload
+        verifies a disk before it writes, so one write shows that the disk was sound.
+        """
+        reports: dict[tuple[str, History | None], Guest] = {}
+        for line in self._record.lines_of(Guest):
+            if line.lost_data:  # it reports the same at each restart
+                history = self._histories.at(line.vm, 1, line.ran_s or line.since_s)
+                reports.setdefault((line.vm, history), line)
+        for (vm, history), line in reports.items():
+            subject = f"the workload of {vm}"
+            text = f"{vm} has stopped on {line.node}: {(line.lost_data or '').rstrip('.')}"
+            blocks = () if history is None else self._blocks_of(history).values()
+            accesses = (each for block in blocks for each in (*block.restored, *block.accesses))
+            if any(each.does == "writes" and each.began_s < line.at for each in accesses):
+                yield evidence_on(subject, 1, "reports", [counterexample(text, line)])
+            else:
+                doubt = f"the record does not show where the disk's data came from ({text})"
+                yield evidence_on(subject, 0, "reports", missing=doubt)
+
     def _evidence(self, vm: str, position: int, tally: Tally) -> Evidence:
         unread = tally.unchecked + tally.discarded
         written = tally.examined + unread.total()
@@ -151,7 +175,7 @@ class WriteCheck:
         )
 
     def _divide_into_histories(self) -> None:
-        histories = Histories(self._record)
+        histories = self._histories
         for access in self._record.lines_of(Access):
             history = histories.at(access.vm, access.disk, access.began_s)
             if history is None:

@@ -40,15 +40,18 @@ class WrittenBlocks:
         heirs: defaultdict[Vm, list[Vm]] = defaultdict(list)
         exporters: dict[str, Vm] = {}
         with_detached_disks = set[Vm]()
+        last_attached: defaultdict[Vm, int] = defaultdict(int)
         for event in events:
             vm = vms.named(event.vm or "", event.at)
             if event.exported_to:
-                exporters[event.exported_to] = vm
-            elif exporter := exporters.get(event.imported_from or ""):
+                exporters[event.export_id or event.exported_to] = vm
+            elif exporter := exporters.get(event.export_id or event.imported_from or ""):
                 for source in [exporter, *(each for each in heirs if exporter in heirs[each])]:
                     heirs[source].append(vm)
             elif event.detached_disk:
                 with_detached_disks.add(vm)
+            elif event.attached_disk:
+                last_attached[vm] = max(last_attached[vm], event.attached_disk)
         disks: dict[Disk, Blocks] = {}
         for write, blocks in self._by_copy.values():
             writer = vms.named(write.vm, write.at)
@@ -56,7 +59,8 @@ class WrittenBlocks:
                 if vm.succeeded_s < math.inf:
                     continue
                 first = 1 if {vm, writer} & with_detached_disks else write.disk  # disks move up
-                for disk in ((vm.name, position) for position in range(first, write.disk + 1)):
+                last = max(write.disk, last_attached[vm])  # a disk may be attached again
+                for disk in ((vm.name, position) for position in range(first, last + 1)):
                     # Another workload has other block numbers.
                     if disk not in disks or disks[disk].block_bytes != blocks.block_bytes:
                         disks[disk] = Blocks(blocks.block_bytes)

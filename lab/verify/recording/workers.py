@@ -169,6 +169,7 @@ class WorkerRecorder:
             starved_s=copy.starved_s,
             disk_since_s=None if state == "gone" else copy.accesses.waiting_since_s(),
             ended_by=_ended_by(control) if state == "gone" else None,
+            lost_data=control.reason if state == "gone" and control.has_lost_data else None,
         )
         self._write(guest)
 

@@ -1,11 +1,13 @@
 """The checker reads back every kind of disk, wherever it is and whatever has failed."""
 
+import contextlib
 import mmap
+import struct
 
 import pytest
 
 from agent.guests.checksummed_blocks import ENTRY
-from hvlab import Lab, Violated
+from hvlab import Failed, Lab, Violated
 from hvlab._plugin.names import UNCHECKED
 from hvlab._plugin.notes import take_notes
 from tests.live.faults.checked_labs import LEDGER, TOPOLOGY, works
@@ -91,6 +93,28 @@ async def test_one_changed_bit_on_the_lun_fails_the_test():
     with pytest.raises(Violated, match="block 0 of disk 1 of vm"):
         async with Lab(topology=TOPOLOGY, check=True) as lab:
             await flip_a_bit(lab)
+
+
+async def test_loss_in_a_restored_disk_is_found_by_the_workload_and_the_read_back():
+    async def restore_and_damage(lab):
+        await lab.create_vm("vm", volume="Volume1", seed=7, **LEDGER)
+        await works(lab, "vm", steps=20)
+        await lab.run("vm", "stop", "vm")
+        await lab.run("vhd", "copy", "Volume1/vm/disk1.vhd", "Volume1/backup.vhd")
+        await lab.run("vhd", "copy", "Volume1/backup.vhd", "Volume1/vm/disk1.vhd", "--force")
+        image = lab.logs.parent / "san/luns/d1.img"
+        with image.open("r+b") as file, mmap.mmap(file.fileno(), 0) as lun:
+            while (at := lun.find(struct.pack("<3Q", ENTRY, 7, 2), 0)) >= 0:  # entry 2
+                lun[at] = 0
+        with contextlib.suppress(Failed):
+            await lab.run("vm", "start", "vm")
+        await lab.expect(lambda now: now.vms["vm"].state == "Failed")
+
+    with pytest.raises(Violated, match="gap after entry 1") as raised:
+        async with Lab(topology=TOPOLOGY, check=True) as lab:
+            await restore_and_damage(lab)
+
+    assert "and 1 more" in str(raised.value)  # the block that was read back
 
 
 async def test_writes_in_an_applied_checkpoint_are_read_back():

@@ -185,6 +185,7 @@ async def test_log_returns_newest_events_or_those_after_an_index() -> None:
 
         of_other_kinds = {"cause", "disk", "move_type", "period_s", "exported_to", "imported_from"}
         of_other_kinds |= {"renamed_from", "attached_disk", "detached_disk"}
+        of_other_kinds |= {"export_id", "vhd", "copied_from"}
         check_shape(
             list[LogEvent], log, absent={"__all__": {"stored_id", "clock_step_s", *of_other_kinds}}
         )

@@ -100,3 +100,63 @@ def test_writes_that_the_user_discarded_are_no_surprise(ending, listed_under):
     told = safety_verdict(record(*OBSERVED, BLOCK_GOES_BACK[0], *ending).lines)
 
     assert [key for key, texts in told.items() if "disk 1 of vm1" in str(texts)] == [listed_under]
+
+
+DISK, BACKUP = "Volume1/vm1/disk1.vhd", "Volume1/backup.vhd"
+
+
+def copied(source, target, at):
+    request = asked("copyVhd", "", path=source, target=target)
+    return [
+        replace(request, id=f"copy {at}", at=at, began_s=at, ended_s=at + 0.2),
+        Event(at=at + 0.1, id=9113, vhd=target, copied_from=source),
+    ]
+
+
+DETACHED = Event(at=5, id=9113, vm="vm1", detached_disk=1, vhd=DISK)
+ATTACHED = Event(at=7, id=9113, vm="vm1", attached_disk=1, vhd=DISK)
+SHRUNK = replace(asked("resizeVhd", "", path=DISK, size_bytes=512), at=6, began_s=6, ended_s=6.5)
+WAYS_BACK = {
+    "restored": ([*copied(DISK, BACKUP, 5), *copied(BACKUP, DISK, 7)], True),
+    "copy of a copy": (
+        [*copied(DISK, OTHER, 5), *copied(OTHER, BACKUP, 6), *copied(BACKUP, DISK, 7)],
+        True,
+    ),
+    "backup before the write": (
+        [replace(FILES, at=0.1), *copied(DISK, BACKUP, 0.5), *copied(BACKUP, DISK, 7)],
+        False,
+    ),
+    "backup overwritten": (
+        [*copied(DISK, BACKUP, 5), *copied(OTHER, BACKUP, 6), *copied(BACKUP, DISK, 7)],
+        False,
+    ),
+    "reattached": ([DETACHED, ATTACHED], True),
+    "shrunk while detached": ([DETACHED, SHRUNK, ATTACHED], False),
+    "deleted, and a new one added": ([replace(DETACHED, vhd=None), ATTACHED], False),
+    "shrunk": ([SHRUNK], False),
+}
+STOPS_WITH_LOSS = [
+    BLOCK_GOES_BACK[0],
+    *runs("node1", 8.0, 9.0, lost_data="The ledger has a gap after entry 49."),
+]
+
+
+@pytest.mark.parametrize("lines", [BLOCK_GOES_BACK, STOPS_WITH_LOSS], ids=["block", "workload"])
+@pytest.mark.parametrize(("steps", "has_write"), WAYS_BACK.values(), ids=WAYS_BACK)
+def test_history_follows_the_data_of_a_file(lines, steps, has_write):
+    is_violated = verdict("I4", [*OBSERVED, FILES, *steps, *lines]) is Verdict.BROKEN
+
+    assert is_violated is has_write
+
+
+@pytest.mark.parametrize(
+    ("imported", "is_violated"), [("old", False), ("new", True), (None, False)]
+)
+def test_exports_at_one_path_are_told_apart(imported, is_violated):
+    events = [
+        Event(at=0.5, id=9038, vm="vm1", exported_to="/a", export_id="old"),
+        Event(at=5, id=9038, vm="vm1", exported_to="/a", export_id="new"),
+        Event(at=6, id=9038, vm="vm1", imported_from="/a", export_id=imported),
+    ]
+
+    assert (verdict("I4", [*events, *BLOCK_GOES_BACK]) is Verdict.BROKEN) is is_violated
