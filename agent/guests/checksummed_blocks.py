@@ -58,5 +58,5 @@ def is_blank(block: Bytes) -> bool:
 def is_foreign(block: Bytes, kind: int, owner: int) -> bool:
     """Return whether another guest or workload began this block. It may have left it torn."""
     words: Pages = block.view(np.uint64)
-    found = int(words[_KIND]), int(words[_OWNER])
-    return found[0] in (ENTRY, RECORD) and found != (kind, owner)
+    its_kind = int(words[_KIND])
+    return its_kind in (ENTRY, RECORD) and (its_kind, int(words[_OWNER])) != (kind, owner)
