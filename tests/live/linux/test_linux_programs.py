@@ -1,6 +1,8 @@
 """Tests share a VM with a program and a plain one: resets, and the faults inside guests."""
 
 import asyncio
+import select
+import socket
 import time
 
 import pytest
@@ -199,21 +201,20 @@ async def test_faults_outlast_pauses_and_saves(lab):
     first = await offset_range(lab, redis_time)
     await lab.fault("shift-clock", "plain", offset="-1h")
     address = await lab.wait_for_port("plain", 6379)
-    reader, writer = await asyncio.open_connection(*address)
 
-    async with await lab.fault("pause-guest", "plain"):
-        writer.write(b"PING\r\n")
-        reply = asyncio.create_task(reader.readline())
-        await lab.run("fault", "pause", "node2")
-        await lab.run("fault", "resume", "node2")
-        for command in ("pause", "resume", "save", "start"):
-            await lab.run("vm", command, "plain")
-        await lab.migrate("plain")
-        await assert_silent(lab, "plain", 6379)
-        assert not reply.done()
+    with socket.create_connection(address, 120) as client:
+        async with await lab.fault("pause-guest", "plain"):
+            client.sendall(b"PING\r\n")
+            await lab.run("fault", "pause", "node2")
+            await lab.run("fault", "resume", "node2")
+            for command in ("pause", "resume", "save", "start"):
+                await lab.run("vm", command, "plain")
+            await lab.migrate("plain")
+            await assert_silent(lab, "plain", 6379)
+            readable, _, _ = select.select([client], [], [], 0)
+            assert not readable
+        assert await asyncio.to_thread(client.recv, 99) == b"+PONG\r\n"
 
-    assert await asyncio.wait_for(reply, 120) == b"+PONG\r\n"
-    writer.close()
     assert_moved(first, await offset_range(lab, redis_time), -3600)
 
 
