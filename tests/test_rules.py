@@ -67,6 +67,7 @@ PYTEST_PLUGIN = (
     "hvlab/plugin.py",
     "hvlab/_plugin/fixtures.py",
     "hvlab/_plugin/lab_uses.py",
+    "hvlab/_plugin/own_network.py",
     "hvlab/_plugin/verdicts.py",
     "hvlab/_plugin/hook_wrapper.py",
 )
