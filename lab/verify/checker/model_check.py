@@ -74,6 +74,9 @@ class Replay:
         self._pending: dict[str, Pending] = {}
         self._refused: dict[str, list[Effect]] = {}
         self._shown: dict[Key, Shown] = {}
+        self._at_rest: dict[Key, tuple[Shown, Reading]] = {}
+        """Each object as it was when it was last read without a job or a move."""
+
         self._has_forced_drain = False
         """A strict cluster then moves groups even to nodes that are not possible owners."""
 
@@ -152,8 +155,13 @@ class Replay:
         in_flux = set(self._in_flux)
         for line in changes:
             key = key_of(line.kind, line.name)
-            if key in self._shown and not any(target.has_object(key) for target in in_flux):
-                self._check_owner(key, self._shown[key], line)
+            before = self._shown.get(key)
+            if before is not None and not before.is_busy and self._previous is not None:
+                self._at_rest[key] = (before, self._previous)
+            if key in self._at_rest and self._at_rest[key][0].owner != line.owner:
+                rest = self._at_rest.pop(key)
+                if not any(target.has_object(key) for target in in_flux):
+                    self._check_owner(key, *rest, line)
             self._shown[key] = line
             model.touched.add(key)
         keys = sorted(model.touched)
@@ -164,21 +172,20 @@ class Replay:
         self._in_flux = []
         self._previous = reading
 
-    def _check_owner(self, key: Key, before: Shown, now: Shown) -> None:
+    def _check_owner(self, key: Key, before: Shown, read: Reading, now: Shown) -> None:
         """A group that came online on another node must be allowed there.
 
-        Only a limit that was in force at the previous reading counts, and only for a later move.
+        Only a limit that was in force when the group was last `read` at rest counts.
         """
-        has_moved = before.owner not in (None, now.owner) and not before.is_busy
         is_same_vm = before.fields.get("seed") == now.fields.get("seed")
-        if not (has_moved and is_same_vm and now.is_online) or self._has_forced_drain:
+        if not (before.owner and is_same_vm and now.is_online) or self._has_forced_drain:
             return
         for part in RESOURCES:
             name = f"{part}.possibleowners"
             limit = self.model.objects.get(key, {}).get(name)
             if limit is None or not isinstance(limit.value, tuple) or not limit.value:
                 continue
-            if not self._was_in_force(limit) or self.model.is_in_doubt(key, name):
+            if not _was_in_force(limit, read) or self.model.is_in_doubt(key, name):
                 continue
             self.compared[key[0]] += 1
             if now.owner not in limit.value:
@@ -187,12 +194,6 @@ class Replay:
                     f"{', '.join(limit.value)}: {self._reason(limit)}"
                 )
                 self.violations[key[0]].append(counterexample(text, limit.since, now))
-
-    def _was_in_force(self, expected: Expected) -> bool:
-        since = expected.since
-        if isinstance(since, Request) and self._previous is not None:
-            return since.ended_s is not None and since.ended_s < self._previous.began_s
-        return isinstance(since, Reading)
 
     def _compare(self, key: Key, reading: Reading, in_flux: list[Target]) -> None:
         """Compare an object with the model, which then takes its values for what was open."""
@@ -251,6 +252,13 @@ class Replay:
         if isinstance(since, Request):
             return f"{_describe(since)} asked for that at {since.began_s - self._start_s:.1f} s"
         return f"that was so at {since.at - self._start_s:.1f} s, and no request has changed it"
+
+
+def _was_in_force(expected: Expected, reading: Reading) -> bool:
+    since = expected.since
+    if isinstance(since, Request):
+        return since.ended_s is not None and since.ended_s < reading.began_s
+    return since.number <= reading.number
 
 
 def _changes_by_reading(record: Record) -> Iterator[tuple[int, list[Shown]]]:

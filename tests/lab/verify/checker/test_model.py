@@ -58,6 +58,12 @@ VIOLATIONS = {
     "a deleted VM stays": [done("deleteVm", at=2.0, body={}), reading(5.0)],
     "a rename loses a setting": [SET_A, RENAME, gone(5.0), *shows(5.0, name="db")],
     "an open field changes again": [REVERT, reading(5.0), *shows(9.0, A)],
+    "a group is read on its way to an excluded node": [
+        LIMIT,
+        *shows(5.0, LIMITED, owner="n1"),
+        *shows(7.0, LIMITED, owner="n1", is_busy=True),
+        *shows(9.0, LIMITED, owner="n2", is_online=True),
+    ],
     "a group goes to an excluded node": [
         LIMIT,
         *shows(5.0, LIMITED, owner="n1"),
