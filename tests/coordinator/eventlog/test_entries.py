@@ -7,7 +7,7 @@ from typing import get_args, get_origin, get_type_hints
 from coordinator.eventlog import entries, reconciliation
 from coordinator.eventlog.entries import LogEntry, MemoryFate
 from protocol.event_ids import EventId
-from protocol.names import AttemptId, Member, NodeName, Term, VmName, VoteConfig
+from protocol.names import AttemptId, Member, NodeName, Term, VmDisk, VmName, VoteConfig
 from tests.coordinator.driver import formed, with_vm
 from tests.coordinator.plan_harness import member
 from tests.support.coordinator.eventlog_entries import ROOT, raised
@@ -19,6 +19,7 @@ FIELDS = {
 VOTES = VoteConfig(1, ((NodeName("a"), 1), (NodeName("b"), 0)), witness_votes=1)
 SAMPLES = {str: "because", int: 3, float: 1.0, bool: True, VoteConfig: VOTES, Member: member("a")}
 SAMPLES[MemoryFate] = MemoryFate.LOST
+SAMPLES[VmDisk] = VmDisk(volume="Volume1", path="a.vhd", size_bytes=2**20)
 SAMPLES[LogEntry] = entries.space_available("The store")
 DOCUMENT = ROOT / "docs/reference/events.md"
 
