@@ -45,7 +45,10 @@ def enter_namespaces(kinds: int) -> bool:
 def map_ids(users: str, groups: str) -> None:
     """Write the id maps of the user namespace that this process has just created."""
     for file, content in (("setgroups", "deny"), ("uid_map", users), ("gid_map", groups)):
-        Path("/proc/self", file).write_text(content, encoding="ascii")
+        try:
+            Path("/proc/self", file).write_text(content, encoding="ascii")
+        except OSError as error:  # that of a write has no file name
+            raise OSError(error.errno, f"{file}: {error.strerror}") from error
 
 
 def enable_loopback() -> None:
