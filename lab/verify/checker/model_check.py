@@ -5,8 +5,9 @@ The requests' arrivals, their replies and the readings of the API are replayed i
 
 import json
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from typing import Protocol
 
 from lab.verify.checker.evidence import Evidence, evidence_on
 from lab.verify.checker.finding import Counterexample, NotCheckable, counterexample
@@ -23,7 +24,8 @@ from lab.verify.checker.model import (
     Target,
     key_of,
 )
-from lab.verify.checker.model_transitions import EVERYTHING, RESOURCES, effects_of
+from lab.verify.checker.model_transitions import EVERYTHING, effects_of
+from lab.verify.checker.placement import OwnerCheck
 from lab.verify.checker.record import Line, Reading, Record, Request, Shown, Value
 
 ARRIVAL, READING_BEGINS, READING_ENDS, REPLY = range(4)
@@ -39,11 +41,25 @@ class Pending:
     """A concurrent request may change the same field, so it is not known which came last."""
 
 
+class Observer(Protocol):
+    """Follows a replay. `targets` and `in_flux` are the fields that may be changing."""
+
+    def on_request(self, model: Model, request: Request, targets: Sequence[Target]) -> None:
+        """A request has arrived, and has had no effect on the model yet."""
+
+    def on_reading(
+        self, model: Model, reading: Reading, changes: Sequence[Shown], in_flux: Collection[Target]
+    ) -> None:
+        """A reading has been compared, and the model has taken its open fields from it."""
+
+
 def check_fields(record: Record) -> Iterator[Evidence]:
     if not record.lines_of(Reading):
         raise NotCheckable("the record has no readings of the cluster's objects")
-    replay = Replay(record.lines[0].at)
+    owners = OwnerCheck()
+    replay = Replay(record.lines[0].at, owners)
     replay.run(record)
+    replay.violations["vm"] += owners.violations
     for kind in KINDS:
         if replay.compared[kind]:
             subject = f"the settings of each {kind}"
@@ -60,8 +76,9 @@ def check_fields(record: Record) -> Iterator[Evidence]:
 
 
 class Replay:
-    def __init__(self, start_s: float) -> None:
+    def __init__(self, start_s: float, observer: Observer) -> None:
         self.model = Model()
+        self._observer = observer
         self.compared = Counter[str]()
         self.violations: dict[str, list[Counterexample]] = {kind: [] for kind in KINDS}
         self.unchecked: dict[str, tuple[Request, str]] = {}
@@ -74,12 +91,6 @@ class Replay:
         self._pending: dict[str, Pending] = {}
         self._refused: dict[str, list[Effect]] = {}
         self._shown: dict[Key, Shown] = {}
-        self._at_rest: dict[Key, tuple[Shown, Reading]] = {}
-        """Each object as it was when it was last read without a job or a move."""
-
-        self._has_forced_drain = False
-        """A strict cluster then moves groups even to nodes that are not possible owners."""
-
         self._previous: Reading | None = None
         self._in_flux: list[Target] = []
         """What requests may have changed while the latest reading was taken."""
@@ -105,11 +116,10 @@ class Replay:
     def _on_arrival(self, request: Request) -> None:
         effects = effects_of(self.model, request)
         self._in_flux += (effect.target for effect in effects)
+        self._observer.on_request(self.model, request, [effect.target for effect in effects])
         if request.is_refused:  # but it may be visible until it is rolled back
             self._refused[request.id] = effects
             return
-        if request.operation == "pauseNode" and "force" in request.options:
-            self._has_forced_drain = True
         if request.body is None:
             self._leave_unchecked(request, "the record lacks its body")
         if not request.is_done:
@@ -150,18 +160,11 @@ class Replay:
         under_way = (*self._refused.values(), *(each.effects for each in self._pending.values()))
         self._in_flux = [effect.target for effects in under_way for effect in effects]
 
-    def _on_reading(self, reading: Reading, changes: Iterable[Shown]) -> None:
+    def _on_reading(self, reading: Reading, changes: Sequence[Shown]) -> None:
         model = self.model
         in_flux = set(self._in_flux)
         for line in changes:
             key = key_of(line.kind, line.name)
-            before = self._shown.get(key)
-            if before is not None and not before.is_busy and self._previous is not None:
-                self._at_rest[key] = (before, self._previous)
-            if key in self._at_rest and self._at_rest[key][0].owner != line.owner:
-                rest = self._at_rest.pop(key)
-                if not any(target.has_object(key) for target in in_flux):
-                    self._check_owner(key, *rest, line)
             self._shown[key] = line
             model.touched.add(key)
         keys = sorted(model.touched)
@@ -169,31 +172,9 @@ class Replay:
         for key in keys:
             self._compare(key, reading, [target for target in in_flux if target.has_object(key)])
         model.open_kinds &= {each.kind for each in in_flux if each.name is None}
+        self._observer.on_reading(model, reading, changes, in_flux)
         self._in_flux = []
         self._previous = reading
-
-    def _check_owner(self, key: Key, before: Shown, read: Reading, now: Shown) -> None:
-        """A group that came online on another node must be allowed there.
-
-        Only a limit that was in force when the group was last `read` at rest counts.
-        """
-        is_same_vm = before.fields.get("seed") == now.fields.get("seed")
-        if not (before.owner and is_same_vm and now.is_online) or self._has_forced_drain:
-            return
-        for part in RESOURCES:
-            name = f"{part}.possibleowners"
-            limit = self.model.objects.get(key, {}).get(name)
-            if limit is None or not isinstance(limit.value, tuple) or not limit.value:
-                continue
-            if not _was_in_force(limit, read) or self.model.is_in_doubt(key, name):
-                continue
-            self.compared[key[0]] += 1
-            if now.owner not in limit.value:
-                text = (
-                    f"vm {now.name} has moved to {now.owner}, but its possible owners are "
-                    f"{', '.join(limit.value)}: {self._reason(limit)}"
-                )
-                self.violations[key[0]].append(counterexample(text, limit.since, now))
 
     def _compare(self, key: Key, reading: Reading, in_flux: list[Target]) -> None:
         """Compare an object with the model, which then takes its values for what was open."""
@@ -252,13 +233,6 @@ class Replay:
         if isinstance(since, Request):
             return f"{_describe(since)} asked for that at {since.began_s - self._start_s:.1f} s"
         return f"that was so at {since.at - self._start_s:.1f} s, and no request has changed it"
-
-
-def _was_in_force(expected: Expected, reading: Reading) -> bool:
-    since = expected.since
-    if isinstance(since, Request):
-        return since.ended_s is not None and since.ended_s < reading.began_s
-    return since.number <= reading.number
 
 
 def _changes_by_reading(record: Record) -> Iterator[tuple[int, list[Shown]]]:
