@@ -292,6 +292,8 @@ class RoundSent:
 
     attempt: AttemptId
     record: RoundRecord
+    waited_s: float = 0.0
+    """How long ago the estimated end was, apart from `compare_s`. A busy node scans late."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -172,14 +172,15 @@ def step(
             at = Step.ROUND if precopy.rounds else Step.FIRST_ROUND
             report = progress_report(order, context, at, precopy, moved_pages=record.pages)
             return replace(state, precopy=replace(precopy, latest_progress=record)), (report,)
-        case Copying(precopy, is_acked), RoundSent(_, record):
+        case Copying(precopy, is_acked), RoundSent(_, record, waited_s):
             precopy = with_round(precopy, record)
             if is_acked:
                 return _after_round(precopy, order, context, now)
             if can_go_on(precopy, order, context):
-                return _after_round(replace(precopy, in_flight_since_s=now), order, context, now)
+                precopy = replace(precopy, in_flight_since_s=now - waited_s)
+                return _after_round(precopy, order, context, now)
             ended = SendToPeer(order.attempt, RoundEnded(order.attempt, record.round, record.pages))
-            return AwaitingRoundAck(precopy, now), (ended,)
+            return AwaitingRoundAck(precopy, now - waited_s), (ended,)
         case Copying(precopy), PeerMessageReceived(_, RoundReceived(_, number)) if number == len(
             precopy.rounds
         ):

@@ -5,7 +5,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from console.live.markup import Content, Data, Markup, note, tag
-from protocol.api.attempts import Attempt
+from protocol.api.attempts import Attempt, Round
 from protocol.names import PAGE_BYTES
 from protocol.units import MB, format_duration, format_rate
 
@@ -31,7 +31,8 @@ def intervals(attempt: Attempt, memory_map: Data | None, precopy_rounds: int) ->
     measured = [
         Interval(
             round_["seconds"],
-            round_["pages"] * PAGE_BYTES / round_["seconds"],
+            # On a long link, `seconds` ends at an estimate, and pages may still be in buffers.
+            round_["pages"] * PAGE_BYTES / (round_["seconds"] + _late_s(round_)),
             round_["dirty_pages_at_end"] * PAGE_BYTES / round_["seconds"]
             if round_["round"] < precopy_rounds
             else None,
@@ -44,6 +45,11 @@ def intervals(attempt: Attempt, memory_map: Data | None, precopy_rounds: int) ->
         sent, written = memory_map["round_sent_bytes"], memory_map["round_written_bytes"]
         measured.append(Interval(seconds, sent / seconds, written / seconds))
     return measured
+
+
+def _late_s(round_: Round) -> float:
+    """Return by how much more than a round trip the acknowledgement followed the round's end."""
+    return max(0.0, round_["overlap_s"] - (round_["round_trip_s"] or 0.0))
 
 
 def render(rounds: Sequence[Interval], limit_bytes_per_s: int) -> Content:

@@ -81,6 +81,7 @@ class RoundInFlight:
     written: WrittenRound
     acknowledged: asyncio.Future[float]
     seconds: float
+    ended_s: float
 
 
 @dataclass(slots=True)
@@ -417,7 +418,10 @@ class Source:
         if load_meter is not None:
             record = replace(record, load=load_meter.read().highest(outgoing.target_load))
         outgoing.parts = [part for part in outgoing.parts if part.round_no == order.round]
-        self._feed(RoundSent(order.attempt, with_parts(record, outgoing.parts)))
+        waited_s = 0.0
+        if (in_flight := outgoing.in_flight) is not None:
+            waited_s = max(0.0, time.monotonic() - in_flight.ended_s - record.compare_s)
+        self._feed(RoundSent(order.attempt, with_parts(record, outgoing.parts), waited_s))
 
     async def _end_round(
         self,
@@ -461,7 +465,7 @@ class Source:
             clock.on_acknowledged(written, ended_s)
         else:
             overlap_s = clock.round_trip_s
-            outgoing.in_flight = RoundInFlight(written, acknowledged, seconds)
+            outgoing.in_flight = RoundInFlight(written, acknowledged, seconds, ended_s)
             outgoing.round_s = 0.0
             outgoing.sender.may_end.clear()
         return replace(

@@ -54,6 +54,15 @@ def test_acknowledgement_corrects_the_round(now, seconds, overlap_s):
     assert record.sending_s == pytest.approx(now - 0.1)
 
 
+def test_time_of_a_late_scan_is_part_of_the_wait_for_the_acknowledgement():
+    sent = RoundSent(A, FIRST, waited_s=0.05)
+    state, _ = step(Copying(PrecopyProgress(CSV)), sent, ORDER, here(), 1.05)
+
+    (record,) = acknowledge(state, 0, 1.13).precopy.rounds
+
+    assert record.seconds + record.overlap_s == pytest.approx(1.13)
+
+
 @pytest.mark.parametrize("late_s", [0.0, 0.03, 2.0])
 def test_late_acknowledgement_counts_in_only_one_of_two_rounds(late_s):
     acknowledged_s = 1.1 + late_s

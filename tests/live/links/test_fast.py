@@ -18,7 +18,8 @@ async def test_fast_link_is_not_exceeded_and_an_unreachable_rate_is_reported():
 
         await lab.run("network", "order", "fast")
         first_round = (await lab.migrate("db", "node2")).rounds[0]
-        assert first_round["wire_bytes"] / first_round["seconds"] <= 325e6
+        acknowledged_s = first_round["seconds"] + first_round["overlap_s"]
+        assert first_round["wire_bytes"] / acknowledged_s <= 325e6
 
         await lab.run("network", "order", "beyond")
         migration = await lab.migrate("db", "node1")
