@@ -7,6 +7,7 @@ with a line of JSON for each arrival and each reply, so it stays readable if the
 import contextlib
 import json
 import os
+from collections.abc import Iterator
 from http import HTTPStatus
 from typing import Any
 
@@ -15,6 +16,7 @@ from protocol.io.clock import boottime
 from protocol.io.kernel import memfd_create
 from protocol.vm_settings.adapter_list import ADAPTER_SETTINGS
 from protocol.vm_settings.host import HOST_SETTINGS
+from protocol.vm_settings.switches import SWITCH_SETTINGS
 from protocol.vm_settings.table import SETTINGS
 
 SIZE_BYTES_MAX = 2**20
@@ -26,12 +28,25 @@ KEPT_FIELDS = {
 }
 
 MODELLED_FIELDS = {
-    *(*SETTINGS, *HOST_SETTINGS, *ADAPTER_SETTINGS),
+    *(*SETTINGS, *HOST_SETTINGS, *ADAPTER_SETTINGS, *SWITCH_SETTINGS),
     *("name", "seed", "cap_add", "remove_cap_add", "on", "dry_run"),
     *("vm_path", "vhd_path", "weight", "rate", "role", "metric", "auto_metric", "migration_rate"),
     *("type", "enabled", "soft", "startup_setting", "startup_count", "startup_delay", "is_global"),
+    *("path", "to", "into", "size", "kind", "parent", "folder", "storage", "disk", "disk_kind"),
+    *("controller_type", "controller_number", "controller_location", "adapters"),
+    *("disk_image", "container_image", "mac_minimum", "mac_maximum", "node", "mode"),
 }
 """What the checker's model needs. A field that may hold a secret, such as `env`, is never here."""
+
+ALWAYS_NOTED_FIELDS = {
+    *("groups", "add_groups", "remove_groups", "providers", "add_providers", "remove_providers"),
+    *("disks", "parents", "attach", "disk_paths", "adapter_changes", "sites"),
+    *("order", "exclude", "fallback"),
+}
+"""Likewise, but noted even with their defaults, so that the model can tell an older journal."""
+
+QUERY_FIELDS = {"path", "keep_disks", "delete_file", "subtree"}
+PATH_FIELDS = ("adapter", "switch", "checkpoint", "slot", "number")
 
 
 class RequestJournal:
@@ -67,6 +82,8 @@ class RequestJournal:
         try:
             reply = await route.handle(call)
             entry["is_done"] = reply.status < HTTPStatus.BAD_REQUEST
+            if entry["is_done"] and isinstance(reply.data, dict):
+                entry["body"] |= _chosen_values(route, reply.data)
             if not entry["is_done"]:
                 entry["error"] = reply.data["error"]["code"]
             return reply
@@ -93,9 +110,40 @@ def _modelled_values(route: Route, call: Call) -> dict[str, Any]:
         return dict(given["settings"])
     if getattr(call.query, "dry_run", False):
         given["dry_run"] = True
-    if "adapter" in call.path_params:
-        given["adapter"] = call.path_params["adapter"]
-    return given
+    given |= call.body.model_dump(mode="json", include=ALWAYS_NOTED_FIELDS)
+    if call.query is not None:
+        given |= call.query.model_dump(mode="json", include=QUERY_FIELDS)
+    if (witness := getattr(call.body, "witness", None)) is not None:
+        given["witness.kind"] = witness.model_dump(mode="json")["kind"]
+    given |= {name: call.path_params[name] for name in PATH_FIELDS if name in call.path_params}
+    if "adapters" in given:
+        given["adapters"] = dict(enumerate(given["adapters"], start=1))
+    return dict(_flattened(given))
+
+
+def _flattened(values: dict[Any, Any], prefix: str = "") -> Iterator[tuple[str, Any]]:
+    """An object becomes the list of its keys, and a field such as `sites.node1` for each."""
+    for name, value in values.items():
+        if isinstance(value, dict):
+            yield f"{prefix}{name}", list(value)
+            yield from _flattened(value, f"{prefix}{name}.")
+        elif value is not None:
+            yield f"{prefix}{name}", value
+
+
+def _chosen_values(route: Route, data: dict[str, Any]) -> dict[str, Any]:
+    """Return the numbers, names and places that the cluster has chosen for what is new."""
+    chosen = {
+        name: data[name] for name in ("job", "move", "transfer") if type(data.get(name)) is int
+    }
+    if route.name in ("addDisk", "addVolume"):
+        chosen |= {name: data[name] for name in ("id", "name") if name in data}
+    if route.name in ("createVm", "addVmDisk", "addDvdDrive") and "drives" in data:
+        chosen["disks"] = [f"{disk['volume']}/{disk['path']}" for disk in data["disks"]]
+        for kind in ("disk", "dvd"):
+            drives = (drive for drive in data["drives"] if drive["kind"] == kind)
+            chosen[f"{kind}_slots"] = [drive["slot"] for drive in drives]
+    return {f"reply.{name}": value for name, value in chosen.items()}
 
 
 def _option_words(body: dict[str, Any]) -> list[str]:

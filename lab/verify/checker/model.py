@@ -9,7 +9,8 @@ from collections import defaultdict
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
-from lab.verify.checker.record import Line, Value
+from lab.verify.checker.record import Line, Request, Value
+from protocol.naming import file_key
 
 Key = tuple[str, str]
 """An object's kind, and the key of its name."""
@@ -18,9 +19,10 @@ EXISTS = "exists"
 """A field of every object. It is the only one of an object that does not exist."""
 
 CLUSTER: Key = ("cluster", "")
-KINDS = ("cluster", "node", "vm", "network", "volume", "affinity rule", "group set")
-KINDS_WITHOUT_EXISTENCE = ("network", "volume")
-"""Networks come from the topology, and a volume comes and goes some time after the reply."""
+FIRST_KINDS = ("cluster", "node", "vm", "network", "volume", "affinity rule", "group set")
+"""What a reading has that does not list its kinds."""
+
+KINDS = (*FIRST_KINDS, "disk", "vhd")
 
 
 def name_key(name: str) -> str:
@@ -29,7 +31,12 @@ def name_key(name: str) -> str:
 
 
 def key_of(kind: str, name: str) -> Key:
-    return kind, name_key(name)
+    return kind, path_key(name) if kind == "vhd" else name_key(name)
+
+
+def path_key(path: str) -> str:
+    """Paths are compared without regard to the case of single letters."""
+    return file_key(path).lower()
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,10 +73,16 @@ class Assign:
 
 @dataclass(frozen=True, slots=True)
 class Open:
-    """The fields may have changed in any way. With `by_job`, until the object is no longer busy."""
+    """The fields may have changed in any way."""
 
     target: Target
-    by_job: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Await:
+    """The request's other effects come from a job, which lasts for as long as an object is busy."""
+
+    target: Target
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,7 +93,7 @@ class Copy:
     source: Key
 
 
-Effect = Assign | Open | Copy
+Effect = Assign | Open | Copy | Await
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,11 +109,12 @@ class Model:
     """An object that is not here does not exist, unless its kind is in `open_kinds`."""
 
     open_kinds: set[str] = field(default_factory=lambda: set(KINDS))
-    jobs: defaultdict[Key, set[Target]] = field(default_factory=lambda: defaultdict(set))
-    """What a job may change at any time, for as long as the object is busy."""
+    deleted_files: dict[Key, Expected] = field(default_factory=dict)
+    """Any other virtual disk may turn up, as a file that the cluster did not know."""
 
-    possible_values: defaultdict[Key, set[tuple[str, Value]]] = field(
-        default_factory=lambda: defaultdict(set)
+    kinds_in_doubt: set[str] = field(default_factory=set)
+    possible_values: defaultdict[Key, dict[str, set[Value]]] = field(
+        default_factory=lambda: defaultdict(dict)
     )
     """What requests with an unknown outcome have asked for. It may still come at any time."""
 
@@ -122,22 +136,27 @@ class Model:
             target = effect.target
             if target.name is None and target.has_field(EXISTS):
                 self.open_kinds.add(target.kind)
+                if target.kind == "vhd":
+                    self.deleted_files.clear()
             for key in self._keys(target):
                 self.touched.add(key)
                 self._apply_to(key, effect, cause)
 
     def _apply_to(self, key: Key, effect: Effect, cause: Line) -> None:
         fields = self.objects.setdefault(key, {})
+        if effect.target.has_field(EXISTS):
+            self.deleted_files.pop(key, None)
         match effect:
             case Assign(target, value):
                 fields[target.field] = Expected(value, cause)
+                is_deletion = target.field == EXISTS and not value
+                if is_deletion and key[0] == "vhd" and isinstance(cause, Request):
+                    self.deleted_files[key] = fields[EXISTS]
             case Copy(_, source):
                 self.objects[key] = dict(self.objects.get(source, {}))
                 self.inherit_doubts(key, source)
-            case Open(target, by_job):
+            case Open(target):
                 self.forget(key, target)
-                if by_job:
-                    self.jobs[key].add(target)
 
     def forget(self, key: Key, target: Target) -> None:
         fields = self.objects[key]
@@ -145,27 +164,29 @@ class Model:
             del fields[name]
 
     def inherit_doubts(self, key: Key, source: Key) -> None:
-        self.jobs[key] |= self.jobs[source]
-        self.possible_values[key] |= self.possible_values[source]
+        for name, values in list(self.possible_values[source].items()):
+            self.possible_values[key].setdefault(name, set()).update(values)
         self.possibly_open[key] |= self.possibly_open[source]
 
     def allow(self, effects: Iterable[Effect]) -> None:
         """Widen the model by the effects of a request that may or may not have them."""
         for effect in effects:
             target = effect.target
+            self.kinds_in_doubt.add(target.kind)
             if isinstance(effect, Assign) and target.name is not None:
-                self.possible_values[target.kind, target.name].add((target.field, effect.value))
+                values = self.possible_values[target.kind, target.name]
+                values.setdefault(target.field, set()).add(effect.value)
             else:
                 self.possibly_open[target.kind, target.name].add(target)
 
     def allows(self, key: Key, name: str, value: Value) -> bool:
         """Whether a request with an unknown outcome can account for this value."""
-        return self._may_be_open(key, name) or (name, value) in self.possible_values.get(key, ())
+        is_possible = value in self.possible_values.get(key, {}).get(name, ())
+        return is_possible or self._may_be_open(key, name)
 
     def is_in_doubt(self, key: Key, name: str) -> bool:
         """Whether a request with an unknown outcome may have changed this field."""
-        is_named = any(each == name for each, _ in self.possible_values.get(key, ()))
-        return is_named or self._may_be_open(key, name)
+        return name in self.possible_values.get(key, ()) or self._may_be_open(key, name)
 
     def _may_be_open(self, key: Key, name: str) -> bool:
         targets = (*self.possibly_open.get(key, ()), *self.possibly_open.get((key[0], None), ()))

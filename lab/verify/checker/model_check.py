@@ -4,17 +4,20 @@ The requests' arrivals, their replies and the readings of the API are replayed i
 """
 
 import json
-from collections import Counter
+from bisect import bisect_left
+from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Protocol
 
 from lab.verify.checker.evidence import Evidence, evidence_on
 from lab.verify.checker.finding import Counterexample, NotCheckable, counterexample
 from lab.verify.checker.model import (
     EXISTS,
+    FIRST_KINDS,
     KINDS,
-    KINDS_WITHOUT_EXISTENCE,
+    Assign,
+    Await,
     Copy,
     Effect,
     Expected,
@@ -24,7 +27,9 @@ from lab.verify.checker.model import (
     Target,
     key_of,
 )
-from lab.verify.checker.model_transitions import EVERYTHING, effects_of
+from lab.verify.checker.model_fields import NO_MAC
+from lab.verify.checker.model_steps import EVERYTHING, IN_DOUBT, JOB_TYPES, Step
+from lab.verify.checker.model_transitions import effects_of
 from lab.verify.checker.placement import OwnerCheck
 from lab.verify.checker.record import Line, Reading, Record, Request, Shown, Value
 
@@ -37,8 +42,30 @@ class Pending:
     """A request between its arrival and its reply."""
 
     effects: list[Effect]
-    is_contested: bool = False
-    """A concurrent request may change the same field, so it is not known which came last."""
+    reads: list[Target]
+    """The fields from whose expected values the effects were derived."""
+
+    blind_effects: list[Effect]
+    """The effects if those values are not known."""
+
+    contested: list[Target] = field(default_factory=list)
+    """What concurrent requests may change too, so that it is not known which came last."""
+
+    @property
+    def writes(self) -> list[Target]:
+        return [effect.target for effect in self.effects]
+
+
+@dataclass(slots=True)
+class Job:
+    """The work of a request that has been answered, until a reading shows its object at rest."""
+
+    key: Key
+    cause: Line
+    since_s: float
+    targets: list[Target]
+    opens: list[Effect]
+    """What it leaves open, whatever other requests have assigned meanwhile."""
 
 
 class Observer(Protocol):
@@ -90,6 +117,8 @@ class Replay:
         self._start_s = start_s
         self._pending: dict[str, Pending] = {}
         self._refused: dict[str, list[Effect]] = {}
+        self._jobs: list[Job] = []
+        self._outcomes: defaultdict[tuple[Key, str], list[Shown]] = defaultdict(list)
         self._shown: dict[Key, Shown] = {}
         self._previous: Reading | None = None
         self._in_flux: list[Target] = []
@@ -102,6 +131,9 @@ class Replay:
             if request.ended_s is not None:
                 steps.append((request.ended_s, REPLY, request.number, request))
         changes = dict(_changes_by_reading(record))
+        for shown in record.lines_of(Shown):
+            for job in shown.jobs or ():
+                self._outcomes[key_of(shown.kind, shown.name), job].append(shown)
         for reading in record.lines_of(Reading):
             steps.append((reading.began_s, READING_BEGINS, reading.number, reading))
             steps.append((reading.at, READING_ENDS, reading.number, reading))
@@ -114,7 +146,8 @@ class Replay:
                 self._on_reading(line, changes[line.number])
 
     def _on_arrival(self, request: Request) -> None:
-        effects = effects_of(self.model, request)
+        arrived = self._plan(request)
+        effects = arrived.effects
         self._in_flux += (effect.target for effect in effects)
         self._observer.on_request(self.model, request, [effect.target for effect in effects])
         if request.is_refused:  # but it may be visible until it is rolled back
@@ -122,33 +155,78 @@ class Replay:
             return
         if request.body is None:
             self._leave_unchecked(request, "the record lacks its body")
+        for other in self._pending.values():
+            self._contest(arrived, other)
         if not request.is_done:
-            self.model.allow(effects)
+            self.model.allow(arrived.blind_effects)  # it may take effect in any later state
             if effects:
                 self._leave_unchecked(request, "its outcome is unknown")
             return
-        if effects and all(isinstance(effect, Open) for effect in effects):
+        if effects and all(isinstance(effect, Open | Await) for effect in effects):
             self._leave_unchecked(request, "the model leaves it open")
-        arrived = Pending(effects)
-        for other in self._pending.values():
-            if any(a.target.overlaps(b.target) for a in effects for b in other.effects):
-                arrived.is_contested = True
-                other.is_contested = True
         self._pending[request.id] = arrived
+
+    def _plan(self, request: Request) -> Pending:
+        outcome = self._outcome_of(request)
+        step = Step(self.model, request, outcome)
+        effects = effects_of(step)
+        if outcome is not None and outcome[0] == IN_DOUBT:
+            self.model.allow(effects)
+        if not step.reads:
+            return Pending(effects, [], effects)
+        blind_effects = effects_of(Step(self.model, request, outcome, is_blind=True))
+        return Pending(effects, step.reads, blind_effects)
+
+    def _outcome_of(self, request: Request) -> tuple[str, str] | None:
+        """Look ahead to the first reading that shows how the request's job has ended."""
+        body = request.body or {}
+        key = key_of("vm", request.subject or str(body.get("name")))
+        for job in (f"{name} {body.get(f'reply.{name}')}" for name in JOB_TYPES):
+            lines = self._outcomes.get((key, job), [])
+            first = bisect_left(lines, request.began_s, key=lambda line: line.at)
+            if first < len(lines):
+                return (lines[first].jobs or {})[job]
+        return None
+
+    def _contest(self, first: Pending, second: Pending) -> None:
+        """Widen the effects of two concurrent requests where their order matters."""
+        pairs = ((first, second), (second, first))
+        for reader, writer in (*pairs, pairs[0]):  # wider effects may overlap further reads
+            if _shared(reader.reads, writer.writes):
+                reader.effects = reader.blind_effects
+                reader.reads = []
+                self._in_flux += reader.writes
+        for one, other in pairs:
+            sources = [Target(*each.source) for each in one.effects if isinstance(each, Copy)]
+            one.contested += _shared(other.writes, [*one.writes, *sources])
 
     def _on_reply(self, request: Request) -> None:
         self._refused.pop(request.id, None)
         if (pending := self._pending.pop(request.id, None)) is None:
             return
-        effects = pending.effects
-        if pending.is_contested:
+        effects = [self._unless_contested(each, pending.contested) for each in pending.effects]
+        if effects != pending.effects:
             self._leave_unchecked(request, "another request overlapped it")
-            for copy in (effect for effect in effects if isinstance(effect, Copy)):
-                self.model.inherit_doubts((copy.target.kind, copy.target.name or ""), copy.source)
-            effects = [each if isinstance(each, Open) else Open(each.target) for each in effects]
+        for job in self._jobs:  # a revert overwrites what is set while it is under way
+            if isinstance(job.cause, Request) and job.cause.operation == "applyCheckpoint":
+                job.opens += map(Open, _shared(job.targets, pending.writes))
         self.model.apply(effects, request)
         if effects:
             self.replied.append(request)
+        for target in (effect.target for effect in effects if isinstance(effect, Await)):
+            is_exact = any(isinstance(effect, Assign) for effect in effects)
+            opens = [] if is_exact else effects
+            key = (target.kind, target.name or "")
+            self._jobs.append(Job(key, request, request.ended_s or 0.0, pending.writes, opens))
+
+    def _unless_contested(self, effect: Effect, contested: Sequence[Target]) -> Effect:
+        target = effect.target
+        if isinstance(effect, Copy) and _shared([target, Target(*effect.source)], contested):
+            self.model.inherit_doubts((target.kind, target.name or ""), effect.source)
+            return Open(target)
+        if isinstance(effect, Assign) and _shared([target], contested):
+            return Open(target)
+        return effect
 
     def _leave_unchecked(self, request: Request, reason: str) -> None:
         if request.began_s >= self._start_s:
@@ -162,12 +240,12 @@ class Replay:
 
     def _on_reading(self, reading: Reading, changes: Sequence[Shown]) -> None:
         model = self.model
-        in_flux = set(self._in_flux)
         for line in changes:
             key = key_of(line.kind, line.name)
             self._shown[key] = line
             model.touched.add(key)
-        keys = sorted(model.touched)
+        in_flux = {*self._in_flux, *self._follow_jobs(reading)}
+        keys = sorted(key for key in model.touched if key[0] in (reading.kinds or FIRST_KINDS))
         model.touched.clear()
         for key in keys:
             self._compare(key, reading, [target for target in in_flux if target.has_object(key)])
@@ -176,30 +254,44 @@ class Replay:
         self._in_flux = []
         self._previous = reading
 
+    def _follow_jobs(self, reading: Reading) -> list[Target]:
+        """End the jobs whose objects are at rest, and return what the others may be changing."""
+        model = self.model
+        for key in model.touched:
+            if key[0] == "vm" and self._is_busy(key) and not model.objects.get(key):
+                targets = [Target(*key), Target("vhd", None)]  # a job from before the record
+                if not any(job.key == key and job.targets == targets for job in self._jobs):
+                    self._jobs.append(Job(key, reading, reading.at, targets, [*map(Open, targets)]))
+        under_way = []
+        for job in self._jobs:
+            if job.since_s >= reading.began_s or self._is_busy(job.key):
+                under_way.append(job)
+            else:
+                model.apply(job.opens, job.cause)
+        self._jobs = under_way
+        return [target for job in under_way for target in job.targets]
+
+    def _is_busy(self, key: Key) -> bool:
+        return key in self._shown and self._shown[key].is_busy
+
     def _compare(self, key: Key, reading: Reading, in_flux: list[Target]) -> None:
         """Compare an object with the model, which then takes its values for what was open."""
         model = self.model
         shown = self._shown.get(key)
-        if key not in model.objects and key[0] not in model.open_kinds:
+        if key in model.deleted_files:
+            model.objects.setdefault(key, {})[EXISTS] = model.deleted_files[key]
+        elif key not in model.objects and key[0] not in (*model.open_kinds, "vhd"):
             model.adopt(key, {EXISTS: False}, self._previous or reading)
         expected = model.objects.setdefault(key, {})
-        if shown is not None and shown.is_busy and not expected:  # an unknown job is at work
-            model.jobs[key].add(Target(*key))
-        for target in model.jobs.get(key, ()):
-            model.forget(key, target)
-        if shown is not None and shown.is_busy:
-            in_flux = [*in_flux, *model.jobs.get(key, ())]
-        elif not in_flux:
-            model.jobs.pop(key, None)
         if in_flux:
             model.touched.add(key)
         adopted = {}
         for name, value in _values(shown).items():
             if any(target.has_field(name) for target in in_flux):
                 continue
-            is_open = name not in expected or (name == EXISTS and key[0] in KINDS_WITHOUT_EXISTENCE)
-            if is_open:
-                adopted[name] = value
+            if name not in expected:
+                if not (name.endswith(".mac") and value == NO_MAC):
+                    adopted[name] = value
                 continue
             if model.allows(key, name, value):  # and it may be rolled back, so it is not adopted
                 continue
@@ -208,6 +300,8 @@ class Replay:
                 self._report(key, name, expected[name], value, reading)
                 adopted[name] = value
         model.adopt(key, adopted, reading)
+        if EXISTS in adopted:
+            model.deleted_files.pop(key, None)
         if not in_flux and model.value(key, EXISTS) is False:
             del model.objects[key]
 
@@ -233,6 +327,11 @@ class Replay:
         if isinstance(since, Request):
             return f"{_describe(since)} asked for that at {since.began_s - self._start_s:.1f} s"
         return f"that was so at {since.at - self._start_s:.1f} s, and no request has changed it"
+
+
+def _shared(some: Sequence[Target], others: Sequence[Target]) -> list[Target]:
+    """Return those of `some` that have a field in common with one of the others."""
+    return [target for target in some if any(target.overlaps(other) for other in others)]
 
 
 def _changes_by_reading(record: Record) -> Iterator[tuple[int, list[Shown]]]:

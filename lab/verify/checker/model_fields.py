@@ -35,27 +35,49 @@ ADAPTER_SETTINGS = words("""
     iov_queue_pairs iov_interrupt_moderation ipsec_offload_max_sa storm_limit
     dynamic_ip_address_limit isolation_mode isolation_id allow_untagged multi_tenant_stack acls
 """)
+SWITCH_SETTINGS = words("""
+    name type net_adapter notes allow_management_os bandwidth_mode default_flow_bandwidth
+    default_flow_weight
+""")
+
+RESOURCES = {"machine": "Virtual Machine", "configuration": "Virtual Machine Configuration"}
+"""The prefix of a resource's fields in its VM, and its type."""
+
+NO_MAC = "000000000000"
+"""An adapter's address until its first start. The model waits for another."""
 
 COMPARED: Mapping[str, tuple[str, ...]] = {
     "vm": (
         *VM_SETTINGS,
         *("name", "memory_bytes", "compatible", "switch", "adapters", "clustered"),
         *("workload", "fill", "seed", "guest", "kernel", "initrd", "boot", "container_image"),
-        "cap_add",
+        *("cap_add", "guid", "created_at", "address", "ports", "parent_checkpoint_id"),
+        *("home", "folder", "disks", "drives", "disk_image"),
     ),
-    "adapter": (*ADAPTER_SETTINGS, "number"),
+    "adapter": (*ADAPTER_SETTINGS, "number", "mac"),
+    "drive": ("kind", "slot", "path"),
+    "checkpoint": (
+        *("id", "name", "parent", "created_at", "has_memory", "memory_bytes"),
+        "processor_count",
+    ),
+    "vhd": ("volume", "path", "size_bytes", "kind", "parent", "vm", "missing"),
+    "disk": ("id", "name", "clustered", "size_bytes", "volume", "maintenance"),
+    "switch": (*SWITCH_SETTINGS, "host_adapters"),
+    "sites": ("sites",),
+    "quorum": ("mode", "witness"),
+    "migration networks": ("order", "exclude", "fallback"),
     "group": ("settings", "resources"),
     "resource": ("name", "settings"),
     "node": (
         *HOST_SETTINGS,
         *("name", "id", "guid", "weight", "vm_path", "vhd_path", "mac_minimum", "mac_maximum"),
-        "migration_rate_bytes_per_s",
+        *("migration_rate_bytes_per_s", "paused"),
     ),
     "network": (
         *("name", "display_name", "role", "metric", "auto_metric"),
         "migration_rate_bytes_per_s",
     ),
-    "volume": ("name", "disk_id", "redirected", "maintenance"),
+    "volume": ("name", "disk", "disk_id", "redirected", "maintenance"),
     "affinity rule": ("name", "type", "enabled", "soft", "groups"),
     "group set": (
         *("name", "startup_setting", "startup_count", "startup_delay", "is_global"),
@@ -79,6 +101,7 @@ EXEMPT: Mapping[str, Mapping[str, str]] = {
         """,
         "network": "state failed_interfaces interfaces",
         "volume": "size_bytes free_bytes nodes disk_io",
+        "disk": "number content paths",
     },
     "faults change it, and other invariants judge it": {
         "vm": "node epoch state power_state wish saved paused configuration_state",
@@ -86,9 +109,12 @@ EXEMPT: Mapping[str, Mapping[str, str]] = {
         "resource": "state owner wish",
         "node": """
             state votes status_information stopped stopped_without_quorum quarantined_until dropouts
-            paused vms running_vms
+            vms running_vms
         """,
         "volume": "state owner epoch resource_state fault_state",
+        "disk": "state owner epoch registered to_be_fenced",
+        "vhd": "mounted_on",
+        "quorum": "votes present needed has_quorum known forced may_fail outlook index nodes",
     },
     "it reports on work or on failures": {
         "vm": "attempt reason checkpoint_job shutdown_failure storage_move transfer",
@@ -98,13 +124,26 @@ EXEMPT: Mapping[str, Mapping[str, str]] = {
             join_reason draining drain_status drain_target drain_reason failback_status validation
         """,
         "volume": "being_removed moving_to reason",
+        "disk": "moving_to reason",
+        "quorum": "pending",
     },
     "it is derived from other fields": {
         "vm": """
-            guid path boot_devices highly_available shared_storage proxied has_integration_services
+            path boot_devices highly_available shared_storage proxied has_integration_services
+            checkpoint_count checkpoint_files parent_checkpoint_name
         """,
+        "adapter": "address",
+        "drive": "controller_type controller_number controller_location disk",
+        "checkpoint": "disks",
+        "vhd": "format full_path parent_full_path",
+        "disk": "guid role",
+        "switch": "node network",
+        "quorum": "personality",
+        "migration networks": "banned effective of_hosts warnings warning",
         "group": "name guid vm_guid type core preferred_owners failover_limit",
-        "resource": "guid type group core depends_on possible_owners parameters",
+        "resource": """
+            guid type group core depends_on possible_owners parameters maintenance disk_id
+        """,
         "node": "migration_slots",
         "network": "guid csv",
         "volume": "guid path vms",
@@ -112,17 +151,22 @@ EXEMPT: Mapping[str, Mapping[str, str]] = {
     "the topology sets it, and no request does": {
         "network": "subnet gateway rate_bytes_per_s links",
     },
-    "the model does not have it yet": {
-        "vm": """
-            home disks drives folder disk_image address ports created_at checkpoint_count
-            checkpoint_files parent_checkpoint_id parent_checkpoint_name
-        """,
-        "adapter": "mac address",
-        "resource": "maintenance disk_id",
-        "volume": "disk",
+    "it is not emulated, so only its default is accepted": {
+        "drive": "minimum_iops maximum_iops qos_policy_id persistent_reservations",
     },
 }
 """By reason and by type of response."""
+
+EXEMPT_RESPONSES = {
+    "it reports on work or on failures": """
+        Attempt MemoryMap LogEvent Job VhdJob KnownTest Validation ValidationShort Report Why
+    """,
+    "it is measured, or reported by a node or a guest": """
+        MeteringReport CompatibilityReport VhdDetails Installation
+    """,
+    "it is derived from other objects": "Status StatusSummary Cluster VirtualSwitch",
+}
+"""The types of response of which the model has no field, by reason."""
 
 
 def exempt_fields(response: str) -> list[str]:

@@ -4,7 +4,7 @@ from collections.abc import Collection, Sequence
 
 from lab.verify.checker.finding import Counterexample, counterexample
 from lab.verify.checker.model import Expected, Key, Model, Target, key_of
-from lab.verify.checker.model_transitions import RESOURCES
+from lab.verify.checker.model_fields import RESOURCES
 from lab.verify.checker.record import Reading, Request, Shown
 
 

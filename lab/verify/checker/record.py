@@ -422,6 +422,12 @@ class Shown(Line):
     is_online: bool = False
     """For a VM, the owner and the state of its group."""
 
+    jobs: Annotated[dict[str, tuple[str, str]] | None, FailFast()] = None
+    """A VM's latest job of each type, such as `move 2`, with its outcome and its subject."""
+
+    applied: Annotated[dict[str, Value] | None, FailFast()] = None
+    """What a worker or a file shows, by source and field, such as `worker memory_bytes`."""
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Reading(Line):
@@ -431,6 +437,9 @@ class Reading(Line):
     began_s: float
     continues: bool = False
     """The cluster has the database of the previous reading, and no request can have been missed."""
+
+    kinds: Annotated[tuple[str, ...], FailFast()] = ()
+    """The kinds of object that were read. Older records omit them, and have no disks."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

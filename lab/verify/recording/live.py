@@ -161,7 +161,7 @@ class LiveRecorder:
                 await self.stop.wait()
                 await self.read_back()
                 if self._records_causes and self.has_leader:
-                    await self._objects.read(self.lab)
+                    await self._objects.read_last(self.lab)
                 self._is_sampling = False
                 for task in tasks:
                     task.cancel()

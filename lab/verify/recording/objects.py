@@ -3,24 +3,25 @@
 import asyncio
 import contextlib
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
-from typing import Any
+from typing import Any, TypeVar
 
 from cli.errors import CliError
 from cli.io.client import Client
+from cli.paths import path
 from lab.process.clock import steady_time
 from lab.process.home import LabRecord
 from lab.process.procfs import Process, is_running
-from lab.verify.checker.model import Key, key_of
-from lab.verify.checker.model_fields import COMPARED, exempt_fields
-from lab.verify.checker.model_transitions import RESOURCES
+from lab.verify.checker.model import KINDS, Key, key_of, name_key
 from lab.verify.checker.record import Line, Reading, Shown
-from lab.verify.recording.requests import RequestRecorder, as_values
+from lab.verify.recording.requests import RequestRecorder
+from lab.verify.recording.shown import Rows, shown_objects
 from protocol.event_ids import EventId
 from protocol.io import timeouts
 
 Data = Mapping[str, Any]
+Name = TypeVar("Name")
 
 TIMEOUT_S = 3.0
 QUIET_INTERVAL_S = 3.0
@@ -29,11 +30,12 @@ QUIET_INTERVAL_S = 3.0
 TIME_SHARE = 0.25
 """The share of the time that reading may take, which limits its cost in a large cluster."""
 
-PATHS = {"node": "/nodes", "network": "/networks", "volume": "/volumes"}
-PATHS_BY_FEATURE = {
-    "affinity_rules": ("affinity rule", "/affinity-rules"),
-    "group_sets": ("group set", "/group-sets"),
-}
+PATHS = (
+    *("/cluster", "/cluster/properties", "/quorum", "/sites", "/migration-networks", "/groups"),
+    *("/nodes", "/networks", "/volumes", "/disks", "/vhds"),
+)
+PATHS_BY_FEATURE = {"affinity_rules": "/affinity-rules", "group_sets": "/group-sets"}
+REPLACEMENTS = (EventId.DATABASE_RESTORED, EventId.DATABASE_CORRECTED)
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,7 +45,7 @@ class Source:
     cluster_id: str
     term: int
     restores: object
-    """Changes when the database is replaced by a backup or by the witness's copy."""
+    """Changes when the database is replaced by a backup or by the witness's copy, or corrected."""
 
     nodes: frozenset[Process]
 
@@ -64,6 +66,7 @@ class ObjectRecorder:
         self._source: Source | None = None
         self._newest_term = 0
         self._request_count = -1
+        self._switch_changes = -1
         self._earliest_s = 0.0
         self._latest_s = 0.0
 
@@ -71,6 +74,11 @@ class ObjectRecorder:
         has_news = self._requests.count != self._request_count
         if steady_time() >= (self._earliest_s if has_news else self._latest_s):
             await self.read(lab)
+
+    async def read_last(self, lab: LabRecord) -> None:
+        """Like `read`, with what is too costly for every reading."""
+        self._switch_changes = -1
+        await self.read(lab)
 
     async def read(self, lab: LabRecord) -> None:
         """Record a reading, unless no leader with quorum gives a whole one."""
@@ -90,15 +98,16 @@ class ObjectRecorder:
         leadership = await self._leadership()
         if leadership is None:
             return
-        objects = await self._read_objects()
-        events = await self._api.get("/log", id=int(EventId.DATABASE_RESTORED), limit=1)
+        switch_changes = self._requests.switch_changes
+        rows = await self._read_rows(has_switches=switch_changes != self._switch_changes)
+        logs = await self._get_all({each: f"/log?id={int(each)}&limit=1" for each in REPLACEMENTS})
         if await self._leadership() != leadership:
             return
         at = steady_time()
         if not self._requests.sample(lab):
             return
         replaced = sorted(lab.state_dir.glob("coordinator*/*.replaced"))
-        restores = ([event["index"] for event in events], replaced)
+        restores = ([event["index"] for events in logs.values() for event in events], replaced)
         nodes = frozenset(node.process for node in lab.nodes if is_running(node.process))
         source = Source(*leadership, restores, nodes)
         before = self._source
@@ -109,8 +118,9 @@ class ObjectRecorder:
         continues = before is not None and is_new and source.continues(before)
         self._source = source
         self._newest_term = max(self._newest_term, source.term)
-        self._write_changes(objects, at)
-        self._write(Reading(at=at, began_s=began_s, continues=continues))
+        self._switch_changes = switch_changes
+        self._write_changes(shown_objects(rows), at)
+        self._write(Reading(at=at, began_s=began_s, continues=continues, kinds=KINDS))
 
     async def _leadership(self) -> tuple[str, int] | None:
         status = await self._api.get("/status/summary")
@@ -118,19 +128,36 @@ class ObjectRecorder:
             return None
         return status["cluster_id"], status["term"]
 
-    async def _read_objects(self) -> list[Shown]:
-        api = self._api
-        vms = await api.vms()
-        groups = {group["name"]: group for group in await api.groups()} if vms else {}
-        objects = [shown_vm(vm, groups.get(vm["name"])) for vm in vms]
-        rows = await api.get("/cluster/properties")
-        values = {row["name"]: row["value"] for row in rows if row["writable"]}
-        objects.append(Shown(at=0.0, kind="cluster", name="", fields=as_values(values)))
-        features = (await api.get("/cluster"))["features"]
-        paths = PATHS | dict(pair for name, pair in PATHS_BY_FEATURE.items() if name in features)
-        for kind, path in paths.items():
-            objects += (shown_object(kind, row) for row in await api.get(path))
-        return objects
+    async def _read_rows(self, *, has_switches: bool) -> Rows:
+        """The VMs come first. If one is at rest, all else then shows the result of its last job."""
+        vms = await self._api.vms()
+        lists = await self._get_all({each: each for each in PATHS})
+        features = lists["/cluster"]["features"]
+        paths = [each for feature, each in PATHS_BY_FEATURE.items() if feature in features]
+        lists |= await self._get_all({each: each for each in paths})
+        trees = await self._get_all(
+            {
+                vm["name"]: path("vms", vm["name"], "checkpoints")
+                for vm in vms
+                if vm["checkpoint_count"] or name_key(vm["name"]) in self._requests.checkpointed
+            }
+        )
+        switches = await self._read_switches(lists["/nodes"]) if has_switches else {}
+        return Rows(vms, lists, trees, switches)
+
+    async def _read_switches(self, nodes: list[Data]) -> dict[str, Any]:
+        """The API lists no switch of a node that is not connected."""
+        names = [node["name"] for node in nodes if node["connected"]]
+        switches = await self._get_all({name: path("nodes", name, "switches") for name in names})
+        still = {node["name"] for node in await self._api.get("/nodes") if node["connected"]}
+        return {name: rows for name, rows in switches.items() if name in still}
+
+    async def _get_all(self, paths: Mapping[Name, str]) -> dict[Name, Any]:
+        answers = await asyncio.gather(*map(self._api.get, paths.values()), return_exceptions=True)
+        for answer in answers:
+            if isinstance(answer, BaseException):
+                raise answer
+        return dict(zip(paths, answers, strict=True))
 
     def _write_changes(self, objects: list[Shown], at: float) -> None:
         """Names that differ only in case, as an old store may have them, cannot be told apart."""
@@ -146,47 +173,3 @@ class ObjectRecorder:
             if self._shown.get(key) != line:
                 self._write(replace(line, at=at))
         self._shown = now
-
-
-def shown_object(kind: str, row: Data) -> Shown:
-    fields = {name: row[name] for name in COMPARED[kind] if name in row}
-    if row.get("auto_metric"):  # it then follows the roles and the metrics of all networks
-        del fields["metric"]
-    return Shown(at=0.0, kind=kind, name=row["name"], fields=as_values(fields))
-
-
-def shown_vm(vm: Data, group: Data | None) -> Shown:
-    """Return a VM with the fields of its adapters, its group and its two resources."""
-    fields = {name: vm[name] for name in COMPARED["vm"] if name in vm}
-    adapters = fields.pop("adapters", ())
-    fields["adapter.numbers"] = [adapter["number"] for adapter in adapters]
-    for adapter in adapters:
-        prefix = f"adapter.{adapter['number']}"
-        fields |= {f"{prefix}.{name}": adapter.get(name) for name in COMPARED["adapter"]}
-    line = Shown(at=0.0, kind="vm", name=vm["name"], is_busy=_is_busy(vm))
-    if group is not None:
-        fields.update(_group_fields(group))
-        is_busy = line.is_busy or group["move_pending"] or group["moving_to"] is not None
-        is_online = group["state"] == "Online"
-        line = replace(line, is_busy=is_busy, owner=group["owner"], is_online=is_online)
-    return replace(line, fields=as_values(fields))
-
-
-def _group_fields(group: Data) -> Iterator[tuple[str, Any]]:
-    exempt = exempt_fields("group")
-    for name, value in group["settings"].items():
-        if name not in exempt:
-            yield f"group.{name}", value
-    for part, resource_type in RESOURCES.items():
-        for resource in group["resources"]:
-            if resource["type"] == resource_type:
-                yield f"{part}.name", resource["name"]
-                yield from ((f"{part}.{key}", value) for key, value in resource["settings"].items())
-
-
-def _is_busy(vm: Data) -> bool:
-    """An import that has failed is busy until its VM has been removed."""
-    transfer = vm["transfer"]
-    is_importing = transfer is not None and transfer["kind"] == "import"
-    has_job = vm["checkpoint_job"] is not None or vm["attempt"] is not None
-    return has_job or (is_importing and transfer["outcome"] != "completed")

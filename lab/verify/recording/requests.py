@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 from collections.abc import Callable, Mapping
 from typing import Any, BinaryIO
 
@@ -9,6 +10,7 @@ from lab.deploy.worker_probe import open_shared
 from lab.process.clock import STEADY_OFFSET_S, steady_time
 from lab.process.home import LabRecord
 from lab.process.procfs import Process, is_running
+from lab.verify.checker.model import name_key
 from lab.verify.checker.record import Line, Request, Value
 from protocol.error_codes import ErrorCode
 
@@ -53,6 +55,9 @@ class RequestRecorder:
         self._current = set[tuple[Process, int]]()
         self.count = 0
         self.property_changes = 0
+        self.switch_changes = 0
+        self.checkpointed = set[str]()
+        """The VMs that a request for checkpoints has named, by the keys of their names."""
 
     def open_journals(self, lab: LabRecord) -> bool:
         """Return whether every running coordinator has one."""
@@ -105,4 +110,7 @@ class RequestRecorder:
         if request.began_s > self._from_s:
             self.count += 1
             self.property_changes += request.operation == "setProperties"
+            self.switch_changes += bool(re.search("Switch|HostAdapter", request.operation))
+            if "Checkpoint" in request.operation:
+                self.checkpointed.add(name_key(request.subject))
             self._write(request)

@@ -14,6 +14,7 @@ from tests.lab.verify.checker.lines import asked, done, record, verdict
 FIELDS = {
     "name": "vm1",
     "notes": "",
+    "processor_limit": 100,
     "group.Priority": 2000,
     "machine.name": "Virtual Machine vm1",
     "machine.PossibleOwners": (),
@@ -43,6 +44,7 @@ REVERT = done("applyCheckpoint", at=2.0, body={})
 LIMIT = done("setResource", "virtual machine VM1", at=2.0, body={"possibleowners": ("N1", "n1")})
 LIMITED = {"machine.PossibleOwners": ("n1",)}
 A = {"notes": "a"}
+SLOW = {"processor_limit": 10}
 
 VIOLATIONS = {
     "a request has no effect": [SET_A, reading(5.0)],
@@ -57,7 +59,7 @@ VIOLATIONS = {
     "a VM appears": shows(5.0, name="db"),
     "a deleted VM stays": [done("deleteVm", at=2.0, body={}), reading(5.0)],
     "a rename loses a setting": [SET_A, RENAME, gone(5.0), *shows(5.0, name="db")],
-    "an open field changes again": [REVERT, reading(5.0), *shows(9.0, A)],
+    "an open field changes again": [REVERT, reading(5.0), *shows(9.0, SLOW)],
     "a group is read on its way to an excluded node": [
         LIMIT,
         *shows(5.0, LIMITED, owner="n1"),
@@ -90,7 +92,7 @@ ALLOWED = {
         *shows(5.0, A),
         *shows(9.0),
     ],
-    "a job ends late": [REVERT, *shows(5.0, is_busy=True), *shows(9.0, A)],
+    "a job ends late": [REVERT, *shows(5.0, is_busy=True), *shows(9.0, SLOW)],
     "the database is restored": [SET_A, reading(5.0, continues=False)],
     "a request is for another cluster": [replace(SET_A, cluster="other"), reading(5.0)],
     "an operation is of a later release": [done("setColour", at=2.0, body={}), *shows(5.0, A)],

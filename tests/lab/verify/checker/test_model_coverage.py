@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 from collections import Counter
 from dataclasses import replace
 
@@ -12,9 +13,9 @@ from coordinator.io.api.openapi import document
 from coordinator.io.api.registry import Handlers, routes
 from coordinator.io.api.request_journal import RequestJournal
 from coordinator.io.api.route import Call, Reply
-from lab.verify.checker.model_fields import COMPARED, exempt_fields
+from lab.verify.checker.model_fields import COMPARED, EXEMPT_RESPONSES, exempt_fields
 from lab.verify.checker.model_transitions import TRANSITIONS
-from lab.verify.recording.objects import shown_vm
+from lab.verify.recording.shown import shown_vm
 from protocol.names import Timing
 from tests.coordinator.store.instant_store import InstantStore
 from tests.support.coordinator.api_registry import Nobody
@@ -31,6 +32,14 @@ SCHEMAS = {
     "volume": "Volume",
     "affinity rule": "AffinityRuleData",
     "group set": "GroupSetData",
+    "drive": "VmDrive",
+    "checkpoint": "Checkpoint",
+    "vhd": "Vhd",
+    "disk": "Disk",
+    "switch": "NodeSwitch",
+    "sites": "Sites",
+    "quorum": "QuorumInFull",
+    "migration networks": "MigrationNetworks",
 }
 SECRET = "hunter2"
 
@@ -52,6 +61,17 @@ def test_every_field_is_either_compared_or_exempt(response, schemas):
     del listed["PersistentState"]  # one of a group's `settings`
 
     assert listed == Counter(schemas[SCHEMAS[response]]["properties"].keys())
+
+
+def test_every_type_of_response_is_either_compared_or_exempt():
+    """Add a new type of object to lab/verify/checker/model_fields.py."""
+    paths = document(tuple(ROUTES.values()))["paths"].values()
+    reads = [methods["get"]["responses"]["200"] for methods in paths if "get" in methods]
+    answered = set(re.findall(r"#/components/schemas/(\w+)", json.dumps(reads)))
+    exempt = {name for names in EXEMPT_RESPONSES.values() for name in names.split()}
+    compared_by_row = {"Property", "CheckpointTree"}
+
+    assert answered - {*SCHEMAS.values()} == exempt | compared_by_row
 
 
 PROGRAM = {"env": {"PASSWORD": SECRET}, "command": ["login", SECRET]}
