@@ -33,7 +33,7 @@ PACKAGES = (
 )
 DOCS = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md"), *ROOT.glob("compose/*.md")])
 README = ROOT / "README.md"
-INDEXES = (ROOT / "docs/README.md", ROOT / "docs/internals/README.md")
+INDEXES = (ROOT / "docs/README.md", ROOT / "docs/windows.md", ROOT / "docs/internals/README.md")
 ARCHITECTURE = ROOT / "docs/internals/architecture.md"
 STATE_MACHINES = ROOT / "docs/internals/state-machines.md"
 CHECKER = ROOT / "docs/internals/checker.md"
@@ -336,3 +336,11 @@ def test_indexes_list_every_page() -> None:
     missing = [relative(path) for path in ROOT.glob("docs/**/*.md") if path.resolve() not in listed]
 
     assert not missing
+
+
+def test_pages_to_read_first_take_an_hour() -> None:
+    section = INDEXES[0].read_text().split("\n## Read first\n")[1].partition("\n## ")[0]
+    pages = [INDEXES[0].parent / link for link in re.findall(r"\]\(([^)]+)\)", section)]
+
+    assert README in [page.resolve() for page in pages]
+    assert sum(len(page.read_text().split()) for page in pages) <= 12_000
