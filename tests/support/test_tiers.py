@@ -53,3 +53,13 @@ def test_sample_has_every_live_test_and_a_share_of_each_files_others():
     real = [*items_of("tests/io/test_c.py"), *items_of("tests/test_d.py", pytest.mark.live)]
 
     assert tiers.sample([*pure, *real], 3) == [pure[0], pure[3], pure[4], pure[7], *real]
+
+
+def test_sample_has_every_test_of_cancellation_timeouts_and_clean_up():
+    names = ("first", "cancelled_wait", "other[timeout]", "call_times_out", "clean_up")
+    items = [
+        SimpleNamespace(nodeid=f"tests/test_a.py::test_{name}", get_closest_marker=lambda _: None)
+        for name in names
+    ]
+
+    assert tiers.sample(items, 10) == [items[0], items[1], items[3], items[4]]

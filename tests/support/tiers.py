@@ -3,6 +3,7 @@
 import enum
 import functools
 import itertools
+import re
 from fnmatch import fnmatchcase
 from pathlib import Path
 
@@ -48,6 +49,9 @@ COSTLY_FILES = {
 
 PACKAGE_FIXTURES = {"browser", "etcd"}
 """Fixtures that start the program of a system package."""
+
+ABOUT_ENDINGS = re.compile(r"cancel|time[sd]?_?out|clean(s|ed)?_?up|interrupt")
+"""The files and tests of cancellation, timeouts and clean-up."""
 
 basic_test: str | None = None
 """The id of the running test, if that belongs to `make test`."""
@@ -95,15 +99,17 @@ def uses_real_io(item):
 
 
 def sample(items, step):
-    """Return the tests with real processes or I/O, and every `step`-th of each file's others.
+    """Return the tests with real processes or I/O, those that `ABOUT_ENDINGS` matches, and every
+    `step`-th of each file's others.
 
-    Those are where versions of Python differ most. The choice is the same in every run.
+    The first two are where versions of Python differ most. The choice is the same in every run.
     """
     counters = {}
     return [
         item
         for item in items
         if uses_real_io(item)
+        or ABOUT_ENDINGS.search(item.nodeid.partition("[")[0])
         or next(counters.setdefault(file_of(item), itertools.count())) % step == 0
     ]
 
