@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from hvlab._plugin.hook_wrapper import hook_wrapper
-from hvlab._plugin.names import GAP, MARKER, OVERDUE, REFUSED, SLOW, UNCHECKED, WARNING
+from hvlab._plugin.names import GAP, MARKER, OUTAGE, OVERDUE, REFUSED, SLOW, UNCHECKED, WARNING
 from hvlab._plugin.progress import printers
 
 if TYPE_CHECKING:
@@ -163,6 +163,7 @@ def pytest_runtest_makereport(
 def pytest_terminal_summary(terminalreporter: "pytest.TerminalReporter") -> None:
     _summarize(terminalreporter, GAP, "gaps between hvlab and Windows")
     _summarize(terminalreporter, UNCHECKED, "what hvlab could not check")
+    _summarize(terminalreporter, OUTAGE, "outages that were still allowed")
     _summarize(terminalreporter, OVERDUE, "time bounds that the cluster missed")
     _summarize(terminalreporter, WARNING, "what hvlab's commands warned of")
     _summarize(terminalreporter, REFUSED, "connections that the lab refused")

@@ -6,6 +6,7 @@ MARKER = (
 )
 GAP = "hvlab gap"
 UNCHECKED = "hvlab not checked"
+OUTAGE = "hvlab outage"
 OVERDUE = "hvlab overdue"
 WARNING = "hvlab warning"
 REFUSED = "hvlab refused connection"

@@ -3,7 +3,7 @@
 import contextlib
 from collections.abc import Sequence
 
-from hvlab._plugin.names import OVERDUE, UNCHECKED
+from hvlab._plugin.names import OUTAGE, OVERDUE, UNCHECKED
 from hvlab._plugin.notes import add_note, warn
 from hvlab._shared import Command
 from hvlab.errors import Inconclusive, LabError, Violated, is_expected
@@ -39,11 +39,13 @@ class Check:
         if self.process is None or not self._is_running:
             return
         self._is_running = False
-        verdict = self.process.ask("stop")
+        verdict = self.process.ask("stop", *(["settle"] if needs_evidence else []))
         overdue = verdict.get("overdue", ())
         if needs_evidence:
             for text in verdict.get("unchecked", ()):
                 add_note(UNCHECKED, text)
+            for text in verdict.get("outages", ()):
+                add_note(OUTAGE, text)
         if verdict["violations"]:
             raise Violated("\n".join([*verdict["violations"], *overdue]))
         for text in overdue:

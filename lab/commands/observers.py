@@ -3,8 +3,8 @@
 `python -m lab.commands.observers LAB` speaks the protocol of `hvlab batch --json`. The line `check`
 or `clients VM COUNT` is answered once the work has begun. The next line stops it, and is answered
 with the result. `check memory` has the cluster compare the memory of migrations, and with the
-further word `restore` only until then. The requests about Linux guests are answered when they are
-done: see `_serve_guests`.
+further word `restore` only until then. `stop settle` first waits for a recovery that is due. The
+requests about Linux guests are answered when they are done: see `_serve_guests`.
 """
 
 import asyncio
@@ -14,7 +14,7 @@ import math
 import shlex
 import sys
 import threading
-from collections.abc import Awaitable, Callable, Coroutine, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Iterable, Sequence
 from dataclasses import asdict, replace
 from typing import Any
 
@@ -35,9 +35,10 @@ from lab.process.clock import STEADY_OFFSET_S, to_timestamp
 from lab.process.home import LabRecord
 from lab.process.replies import print_failure, print_reply
 from lab.verify.checker.disruptions import Disruption, account_as_data
-from lab.verify.checker.invariants import Finding, check_record
+from lab.verify.checker.down import DOWN_AT_THE_END
+from lab.verify.checker.invariants import Finding, check_record, is_pending
 from lab.verify.checker.migrations import awaits_cleanup
-from lab.verify.checker.record import Guest, Line, Record, Status
+from lab.verify.checker.record import Access, Guest, Line, Record, Status
 from lab.verify.checker.report import unchecked_parts
 from lab.verify.recording.live import LiveRecorder
 from protocol.io import timeouts
@@ -49,6 +50,15 @@ REQUEST_TIMEOUT_S = 3.0
 CLEANUP_WAIT_S = 2.0
 """How long to wait for the nodes to clean up after a migration. Only then can it be checked."""
 
+SETTLE_WAIT_S = 120.0
+"""The longest wait for the cluster to match the model, even if a bound is longer."""
+
+SETTLE_INTERVAL_S = 0.2
+
+
+def _numbered(lines: Iterable[Line]) -> Record:
+    return Record(replace(line, number=number) for number, line in enumerate(lines, start=1))
+
 
 def safety_verdict(lines: Sequence[Line]) -> Data:
     """Check the safety invariants, and that no VM has stayed down.
@@ -56,7 +66,7 @@ def safety_verdict(lines: Sequence[Line]) -> Data:
     The other time bounds depend on the machine's load, so those in `overdue` fail no test.
     What was not checked is in `expected` if the user asked for its cause, and else in `unchecked`.
     """
-    record = Record(replace(line, number=number) for number, line in enumerate(lines, start=1))
+    record = _numbered(lines)
     result = check_record(record)
     violated = [finding for finding in result.findings if finding.counterexamples]
     statuses = record.lines_of(Status)
@@ -66,12 +76,14 @@ def safety_verdict(lines: Sequence[Line]) -> Data:
     if doubt and not record.copies:
         doubt += ". An idle guest has no process to watch: give a VM another workload"
     unexpected = list(unchecked_parts(result, with_expected=False))
+    expected = [text for text in unchecked_parts(result) if text not in unexpected]
     return {
         "violations": [_describe(each) for each in violated if each.invariant.fails_tests],
         "overdue": [_describe(each) for each in violated if not each.invariant.fails_tests],
         "doubt": doubt,
         "unchecked": unexpected,
-        "expected": [text for text in unchecked_parts(result) if text not in unexpected],
+        "expected": expected,
+        "outages": [text for text in expected if DOWN_AT_THE_END in text],
     }
 
 
@@ -94,7 +106,7 @@ async def _observe(lab: LabRecord, words: Sequence[str], lines: list[Line]) -> D
         clients = run_clients(
             lab, url, words[1], int(words[2]), math.inf, note=lambda _: begun.set(), stop=stop
         )
-        result: Data = await _until_next_line(clients, begun, stop.set)
+        result: Data = await _until_next_line(clients, begun, lambda _words: stop.set())
         for outage in result["outages"]:  # the checker is another process, with its own steady time
             outage["boottime_s"] = outage["at_s"] - STEADY_OFFSET_S
         return result
@@ -108,7 +120,16 @@ async def _observe(lab: LabRecord, words: Sequence[str], lines: list[Line]) -> D
         lines.append(line)
         begun.set()
 
-    async def finish() -> None:
+    async def settle() -> None:
+        async for _ in Poll(SETTLE_WAIT_S, SETTLE_INTERVAL_S):
+            end = await recorder.catch_up()
+            states = _numbered(line for line in (*lines, end) if not isinstance(line, Access))
+            if recorder.stop.is_set() or not await asyncio.to_thread(is_pending, states):
+                break
+
+    async def finish(last_words: Sequence[str]) -> None:
+        if "settle" in last_words and not recorder.stop.is_set():
+            await settle()
         async for _ in Poll(CLEANUP_WAIT_S, 0.05):  # a test may end right after a migration
             if recorder.stop.is_set():
                 break
@@ -170,7 +191,7 @@ async def _enable_memory_check(api: Client) -> bool:
 async def _until_next_line(
     work: Coroutine[Any, Any, Any],
     begun: asyncio.Event,
-    stop: Callable[[], Awaitable[None] | None],
+    stop: Callable[[Sequence[str]], Awaitable[None] | None],
     account: Callable[[str], Awaitable[Data]] | None = None,
 ) -> Any:
     """Run `work` until the next line, other than `disruptions OUTAGES`, which `account` answers."""
@@ -186,7 +207,7 @@ async def _until_next_line(
                 print_failure(LabError("the checker has stopped recording: is the lab running?"))
             else:
                 print_reply(0, await account(words[1]))
-        if not task.done() and (stopping := stop()) is not None:
+        if not task.done() and (stopping := stop(words)) is not None:
             await stopping
     return await task
 

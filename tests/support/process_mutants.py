@@ -422,6 +422,39 @@ def take_every_node_for_a_possible_owner(group_rows):
     group_rows.GroupRow.is_possible_owner = lambda _self, _node: True
 
 
+@mutant_of("coordinator.groups.placement")
+def ignore_anti_affinity_classes(placement):
+    placement.Candidates._shares_a_class = lambda _self, _node: False
+
+
+@mutant_of("coordinator.migration.draining")
+def ignore_the_target_of_a_drain(draining):
+    draining._target = lambda _row: None
+
+
+@mutant_of("coordinator.groups.ownership")
+def find_no_node_after_a_failure(ownership):
+    """It gives a reason, which sounds like a lack of room."""
+    ownership.choose_node = lambda *_args, **_options: None
+    ownership.explain_unplaced = lambda *_: ownership.Unplaced("no node has memory for it")
+    ownership.preemption.choose = lambda *_: None
+
+
+@mutant_of("coordinator.status.nodes")
+def show_a_node_that_was_started_again_as_joining(nodes):
+    shown_state = nodes.shown_state
+    was_down = set()
+
+    def mutated(state, node):
+        shown = shown_state(state, node)
+        if shown is nodes.NodeState.DOWN and state.cache.vms:
+            was_down.add(node)
+        is_back = node in was_down and shown is nodes.NodeState.UP
+        return nodes.NodeState.JOINING if is_back else shown
+
+    nodes.shown_state = mutated
+
+
 def plant(mutant, folder, monkeypatch):
     """A lab with another PYTHONPATH shares no fork server with the labs of other tests."""
     (folder / "sitecustomize.py").write_text(

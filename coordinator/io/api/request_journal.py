@@ -29,7 +29,7 @@ KEPT_FIELDS = {
 
 MODELLED_FIELDS = {
     *(*SETTINGS, *HOST_SETTINGS, *ADAPTER_SETTINGS, *SWITCH_SETTINGS),
-    *("name", "seed", "cap_add", "remove_cap_add", "on", "dry_run"),
+    *("name", "seed", "cap_add", "remove_cap_add", "on", "dry_run", "failback"),
     *("vm_path", "vhd_path", "weight", "rate", "role", "metric", "auto_metric", "migration_rate"),
     *("type", "enabled", "soft", "startup_setting", "startup_count", "startup_delay", "is_global"),
     *("path", "to", "into", "size", "kind", "parent", "folder", "storage", "disk", "disk_kind"),

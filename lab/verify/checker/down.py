@@ -15,7 +15,14 @@ from lab.verify.checker.evidence import Evidence, evidence_on
 from lab.verify.checker.finding import NotCheckable, counterexample
 from lab.verify.checker.histories import CHECKPOINT_JOB_ENDS
 from lab.verify.checker.outages import LEADER_CHANGE_S, VM_START_S, failover_bound_s, find_outages
-from lab.verify.checker.outside import find_faults, impact_of, latest_faults, overload_during
+from lab.verify.checker.outside import (
+    describe_origin,
+    find_faults,
+    impact_of,
+    latest_faults,
+    overload_during,
+)
+from lab.verify.checker.quiet import disturbance
 from lab.verify.checker.record import (
     Attempt,
     Event,
@@ -29,19 +36,25 @@ from lab.verify.checker.record import (
     View,
 )
 from lab.verify.checker.requests import VmRequests, accepted_requests, value_of
-from lab.verify.checker.waits import last_wait
+from lab.verify.checker.waits import (
+    BOUND_FACTOR,
+    BOUNDS_S,
+    OVERLOAD_SHARE,
+    Wait,
+    last_wait,
+    with_its_cause,
+)
 from lab.verify.checker.wishes import State, Wish, find_wishes
 from protocol.event_ids import EventId
 
-BOUND_FACTOR = 1.5
-"""A VM is well past its bound after so many times that bound."""
-
-OVERLOAD_SHARE = 0.25
+DOWN_AT_THE_END = ", which is down at the end"
 RELEASE_S = 5.0
 RESTORING_REQUESTS = ("startCluster", "startNode", "resumeNode", "joinNode", "clearQuarantine")
-PENDING_EVENTS = (EventId.GROUP_COMING_ONLINE, EventId.GROUP_GOING_OFFLINE, EventId.GROUP_MOVING)
-PENDING_TIMEOUT_S = 180.0
-"""A VM that is starting or stopping may fill, read or write its memory for so long."""
+TRANSITIONS = (
+    *(EventId.GROUP_COMING_ONLINE, EventId.GROUP_GOING_OFFLINE, EventId.GROUP_MOVING),
+    EventId.GROUP_PREEMPTED,
+)
+"""After these, a VM is starting or stopping."""
 
 
 def check_vms_come_back(record: Record) -> Iterator[Evidence]:
@@ -51,7 +64,7 @@ def check_vms_come_back(record: Record) -> Iterator[Evidence]:
         each.vm: each
         for each in find_disruptions(record, with_boots=False)
         if not each.has_ended and each.kind in ("pause", "restart")
-        if each.kind == "restart" or each.length_s > VM_START_S
+        if each.kind == "restart" or each.length_s > VM_START_S or _is_held(record, each.vm)
     }
     answers = [line.vms for line in record.lines_of(Status) if line.has_quorum is not None]
     states = answers[-1] if answers else {}
@@ -66,12 +79,49 @@ def check_vms_come_back(record: Record) -> Iterator[Evidence]:
         elif vm in states and (wish := _ignored_start(record, vm)):
             yield _given_up(vm, f"has not started since {wish.origin}", wish.line, settings[-1])
         elif settings and settings[-1].is_wanted and (stop or states.get(vm, "Online") != "Online"):
-            yield _not_checked(vm, "it was not seen running in this record")
+            yield _judge_by_status(record, vm)
+        elif vm in states and states[vm] != "Online" and _is_start_unconfirmed(record, vm):
+            yield _not_checked(vm, "it was only just started", is_expected=True, is_pending=True)
 
 
-def _not_checked(vm: str, reason: str, *, is_expected: bool = False) -> Evidence:
-    subject = f"{vm}, which is down at the end"
-    return evidence_on(subject, 0, "VMs", missing=reason, is_expected=is_expected)
+def _is_held(record: Record, vm: str) -> bool:
+    """A guest that merely lags is not yet down."""
+    spans = copies_that_ran(record, vm)[-1][-1].spans
+    return bool(spans and spans[-1].holds)
+
+
+def _not_checked(
+    name: str, reason: str, *, is_expected: bool = False, is_pending: bool = False
+) -> Evidence:
+    subject = f"{name}{DOWN_AT_THE_END}"
+    return evidence_on(
+        subject, 0, "VMs", missing=reason, is_expected=is_expected, is_pending=is_pending
+    )
+
+
+def _is_start_unconfirmed(record: Record, vm: str) -> bool:
+    wishes = find_wishes(record, vm)
+    is_started = bool(wishes) and wishes[-1].state is State.RUNNING and wishes[-1].is_certain
+    return is_started and not _is_settled(record, wishes[-1].since_s)
+
+
+def _is_settled(record: Record, since_s: float) -> bool:
+    return record.lines[-1].at > since_s + 2 * record.lab.late_s
+
+
+def _judge_by_status(record: Record, vm: str) -> Evidence:
+    """Judge a VM whose guest was never seen, because it is idle or has not started."""
+    statuses = [line for line in record.lines_of(Status) if line.has_quorum is not None]
+    online = [index for index, line in enumerate(statuses) if line.vms.get(vm) == "Online"]
+    wishes = find_wishes(record, vm)
+    wish = wishes[-1] if wishes else None
+    is_started = wish is not None and wish.state is State.RUNNING and wish.is_certain
+    was_online = bool(online) and (wish is None or wish.state is State.RUNNING)
+    if not (is_started or was_online) or statuses[-1].vms.get(vm, "Online") == "Online":
+        return _not_checked(vm, "it was not seen running in this record")
+    since_s = max(statuses[online[-1] + 1].at if online else 0.0, wish.asked_s if wish else 0.0)
+    stop = Disruption(vm, "restart", since_s, record.lines[-1].at - since_s, has_ended=False)
+    return _judge(record, stop, None)
 
 
 def _given_up(vm: str, history: str, cause: Line, settings: Settings) -> Evidence:
@@ -104,7 +154,7 @@ def _is_given_up(record: Record, vm: str, since_s: float) -> bool:
     settings = record.lines_about(vm, Settings)
     statuses = record.lines_of(Status)
     is_current = bool(statuses and statuses[-1].has_quorum)
-    is_settled = record.lines[-1].at > since_s + 2 * record.lab.late_s
+    is_settled = _is_settled(record, since_s)
     is_unwanted = bool(settings) and not settings[-1].is_wanted
     return is_current and is_settled and is_unwanted and not _has_own_reason(record, vm, since_s)
 
@@ -143,6 +193,8 @@ def _judge_unless_stopped(
         if was_started_since and (ignored := _ignored_start(record, vm)):
             history = f"has not started since {ignored.origin}"
             yield _given_up(vm, history, ignored.line, settings[-1])
+        elif was_started_since and _is_start_unconfirmed(record, vm) and last.ended_by != "guest":
+            yield _not_checked(vm, "it was only just started", is_expected=True, is_pending=True)
         return
     since_s = max(stop.at_s, wish.since_s if wish else 0.0)
     is_observed = not missed_arrivals(record, vm) and (wish is None or wish.is_certain)
@@ -168,45 +220,101 @@ def _has_cluster_started(record: Record, since_s: float) -> bool:
     )
 
 
-def _judge(record: Record, stop: Disruption, last: Guest) -> Evidence:
+def _judge(record: Record, stop: Disruption, last: Guest | None) -> Evidence:
     vm = stop.vm
     end_s = stop.until_s
-    wait = last_wait(record, vm, stop.at_s - record.lab.late_s, end_s)
+    obstacle = next(_obstacles(record, stop), "")
+    # The reason for a VM that was never seen may be older than the poll that showed it down.
+    wait = last_wait(record, vm, stop.at_s - record.lab.late_s if last else -math.inf, end_s)
+    if wait is not None and wait.until_s > end_s and not obstacle:
+        wait = with_its_cause(record, vm, wait)
     if wait is not None and wait.until_s > end_s:
         return _not_checked(
-            vm, f"the cluster says that {wait.reason}", is_expected=wait.follows_settings
+            vm,
+            f"the cluster says that {wait.reason}",
+            is_expected=wait.follows_settings,
+            is_pending=wait.is_brief and not obstacle,
         )
-    if obstacle := next(_obstacles(record, stop), ""):
+    if obstacle:
         return _not_checked(vm, obstacle, is_expected=True)
-    if job_end := _unreleased_since(record, stop, last):
+    if last is not None and (job_end := _unreleased_since(record, stop, last)):
         text = f"{vm} is still paused {last.at - job_end.at:.1f} s after its checkpoint job ended"
         return evidence_on(vm, 1, "VMs", [counterexample(text, last, job_end, at_s=job_end.at)])
-    if doubt := next(_doubts(record, stop, last), ""):
-        return _not_checked(vm, doubt)
+    if last is not None and (doubt := next(_doubts(record, stop, last), "")):
+        is_brief = stop.cause == "save" and stop.length_s < 2 * RELEASE_S
+        is_short = stop.kind == "pause" and stop.length_s <= VM_START_S
+        return _not_checked(vm, doubt, is_expected=is_short, is_pending=is_brief)
     since_s = max([stop.at_s, *_changes_s(record, vm), wait.until_s if wait else -math.inf])
-    view = record.lines_of(View)[-1]
-    during = (stop.at_s, end_s)
-    bound_s = failover_bound_s(record, len(view.votes), view.witness_votes > 0, during) + VM_START_S
-    if record.lines_about(vm, Settings)[-1].volumes:
-        bound_s += LEADER_CHANGE_S
-    events = [
-        each for each in record.lines_about(vm, Event) if each.at > stop.at_s - record.lab.late_s
-    ]
-    if events and events[-1].id in PENDING_EVENTS:
-        bound_s += PENDING_TIMEOUT_S
-    if end_s - since_s <= bound_s:
-        return _not_checked(vm, "the record ends before it is due", is_expected=True)
+    line = last or record.lines_of(Status)[-1]
+    text = _describe(record, stop, wait)
+    evidence = overdue(record, vm, text, line, since_s, _bound_s(record, stop), at_s=stop.at_s)
+    is_isolated = stop.node in lost_nodes(record) and _may_be_kept(record, stop)
+    return replace(evidence, is_pending=False) if is_isolated else evidence
+
+
+def _may_be_kept(record: Record, stop: Disruption) -> bool:
+    """Whether it is about to wait for its node, for longer than a test should."""
+    settings = record.lines_about(stop.vm, Settings)[-1]
+    failed = (each for each in record.lines_about(stop.vm, Event) if each.at > stop.at_s)
+    return settings.resiliency_s > stop.length_s + BOUNDS_S["start"] and not any(failed)
+
+
+def _describe(record: Record, stop: Disruption, wait: Wait | None) -> str:
     verb = "restarted" if stop.kind == "restart" else "resumed"
-    text = (
-        f"has not {verb} {stop.length_s:.1f} s after it stopped on {last.node}, "
-        f"with a bound of {bound_s:.1f} s"
+    text = f"has not {verb} {stop.length_s:.1f} s after it stopped on {stop.node}"
+    if stop.node is None:
+        text = f"has not been Online for {stop.length_s:.1f} s"
+    wishes = find_wishes(record, stop.vm)
+    if wishes and wishes[-1].state is State.RUNNING and wishes[-1].is_certain:
+        text += f", but should run: {describe_origin(record, wishes[-1].line)}"
+    if wait is not None and wait.refutation:
+        text += f" ({wait.refutation})"
+    return f"{stop.vm} {text}"
+
+
+def _bound_s(record: Record, stop: Disruption) -> float:
+    """Only a fault that reaches beyond the guest calls for a failover."""
+    view = record.lines_of(View)[-1]
+    during = (stop.at_s, stop.until_s)
+    operations = (
+        each for each in accepted_requests(record) if each.began_s > stop.at_s - AFTERMATH_S
     )
+    has_changed_nodes = any(each.operation.endswith(("Node", "Cluster")) for each in operations)
+    bound_s = BOUNDS_S["start"]
+    if disturbance(record, during) or has_changed_nodes or stop.cause == "lease-expired":
+        bound_s = failover_bound_s(record, len(view.votes), view.witness_votes > 0, during)
+        bound_s += VM_START_S
+    if record.lines_about(stop.vm, Settings)[-1].volumes:
+        bound_s += LEADER_CHANGE_S
+    from_s = stop.at_s - record.lab.late_s
+    events = [each for each in record.lines_about(stop.vm, Event) if each.at > from_s]
+    if events and events[-1].id in TRANSITIONS:
+        bound_s += BOUNDS_S["transition"]
+    return bound_s
+
+
+def overdue(
+    record: Record,
+    name: str,
+    text: str,
+    line: Line,
+    since_s: float,
+    bound_s: float,
+    at_s: float | None = None,
+) -> Evidence:
+    """Judge an outage at the end of the record, whose last cause ended at `since_s`."""
+    end_s = record.lines[-1].at
+    if end_s - since_s <= bound_s:
+        reason = "the record ends before it is due"
+        return _not_checked(name, reason, is_expected=True, is_pending=True)
+    text = f"{text}, with a bound of {bound_s:.1f} s"
+    is_late = end_s - since_s <= BOUND_FACTOR * bound_s
     if overload := overload_during(record, (since_s, end_s), OVERLOAD_SHARE):
-        return _not_checked(vm, f"it {text}, but {overload}")
-    if end_s - since_s <= BOUND_FACTOR * bound_s:
-        return _not_checked(vm, f"it {text}, but may only be late")
-    example = counterexample(f"{vm} {text}", last, record.lines[-1], at_s=stop.at_s)
-    return evidence_on(vm, 1, "VMs", [example])
+        return _not_checked(name, f"{text}, but {overload}", is_pending=is_late)
+    if is_late:
+        return _not_checked(name, f"{text}, but may only be late", is_pending=True)
+    example = counterexample(text, line, record.lines[-1], at_s=at_s or line.at)
+    return evidence_on(name, 1, "VMs", [example])
 
 
 def _unreleased_since(record: Record, stop: Disruption, last: Guest) -> Event | None:
@@ -245,28 +353,51 @@ def _doubts(record: Record, stop: Disruption, last: Guest) -> Iterator[str]:
 def _obstacles(record: Record, stop: Disruption) -> Iterator[str]:
     """Yield the settings, faults and operations that rightly keep the VM down at the end."""
     settings = record.lines_about(stop.vm, Settings)
-    view = record.view_at(math.inf)
-    if not settings or not settings[-1].starts_itself or view is None:
+    if not settings or not settings[-1].starts_itself or record.view_at(math.inf) is None:
         yield "the cluster need not start it"
         return
-    lost = set[str]()
+    yield from cluster_obstacles(record)
+    attempts = {line.attempt: line for line in record.lines_of(Attempt) if line.vm == stop.vm}
+    if any(line.ended_s is None for line in attempts.values()):
+        yield "its migration has not ended"
+
+
+def lost_nodes(record: Record) -> set[str]:
+    """Return the nodes that are dead, frozen or cut off at the end."""
+    lost = {outage.name for outage in find_outages(record) if outage.until_s == math.inf}
     for fault in latest_faults(record):
-        if fault.ended_s is None and fault.silences and view.votes.keys() >= {*fault.victims}:
+        if fault.ended_s is None and fault.silences:
             lost.update(fault.victims)
-        elif fault.ended_s is None and (impact_of(fault).is_loss or impact_of(fault).fails):
+    view = record.view_at(math.inf)
+    return set() if view is None else lost & view.votes.keys()
+
+
+def cluster_obstacles(record: Record) -> Iterator[str]:
+    """Yield what may keep the whole cluster from recovering at the end."""
+    view = record.view_at(math.inf)
+    if view is None:
+        yield "the cluster has no view"
+        return
+    lost = lost_nodes(record)
+    for fault in latest_faults(record):
+        is_of_nodes = fault.silences and view.votes.keys() >= {*fault.victims}
+        is_harmful = impact_of(fault).is_loss or impact_of(fault).fails
+        if fault.ended_s is None and is_harmful and not is_of_nodes:
             yield f"the fault {fault.text} is still active"
     for outage in find_outages(record):
-        if outage.until_s == math.inf and outage.name in view.votes:
-            lost.add(outage.name)
-        elif outage.until_s == math.inf and outage.name:
+        if outage.until_s == math.inf and outage.name and outage.name not in lost:
             yield f"{outage.name} is down"
     left = sum(view.votes.get(node, 0) for node in view.members if node not in lost)
     total = sum(view.votes.values()) + view.witness_votes
     if lost.issuperset(view.members) or 2 * (left + view.witness_votes) <= total:
         yield "the remaining nodes have no quorum"
-    attempts = {line.attempt: line for line in record.lines_of(Attempt) if line.vm == stop.vm}
-    if any(line.ended_s is None for line in attempts.values()):
-        yield "its migration has not ended"
+    operations = ("stopNodeVms", "startNode")
+    for request in [each for each in accepted_requests(record) if each.operation in operations][
+        -1:
+    ]:
+        is_over = any(outage.line.at > request.began_s for outage in find_outages(record))
+        if request.operation == "stopNodeVms" and not is_over:
+            yield f"{request.subject} is shutting down"
 
 
 def _changes_s(record: Record, vm: str) -> Iterator[float]:

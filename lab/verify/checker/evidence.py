@@ -27,6 +27,9 @@ class Evidence:
     is_expected: bool = False
     """What is missing follows from what the user asked for, as when a revert discards writes."""
 
+    is_pending: bool = False
+    """The cluster does not match the model yet, and a longer record would decide."""
+
     counterexamples: tuple[Counterexample, ...] = ()
     """The violations, if a run record shows them."""
 
@@ -63,6 +66,7 @@ def evidence_on(
     missing: str = "",
     *,
     is_expected: bool = False,
+    is_pending: bool = False,
 ) -> Evidence:
     """Return the evidence of a rule that has found these violations in a run record."""
     counterexamples = tuple(violations)
@@ -73,6 +77,7 @@ def evidence_on(
         violations=len(counterexamples),
         missing=missing,
         is_expected=is_expected,
+        is_pending=is_pending,
         counterexamples=counterexamples,
     )
 

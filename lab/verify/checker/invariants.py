@@ -8,8 +8,10 @@ from dataclasses import dataclass, replace
 
 from lab.verify.checker import (
     copies,
+    destinations,
     down,
     fencing,
+    in_service,
     leases,
     limits,
     logged_restarts,
@@ -17,7 +19,7 @@ from lab.verify.checker import (
     migrations,
     model_check,
     owners,
-    paused_nodes,
+    placement,
     recovery,
     restarts,
     status,
@@ -199,10 +201,17 @@ INVARIANTS = (
         stays_stopped.check_guests_stay_stopped,
         True,
     ),
-    Invariant(
-        "I43", "A paused node takes no VM from another node", paused_nodes.check_paused_nodes
-    ),
+    Invariant("I43", "A paused node takes no VM from another node", placement.check_paused_nodes),
     Invariant("I44", "The cluster has the settings that were asked for", model_check.check_fields),
+    Invariant(
+        "I45", "A VM is placed by the constraints that were set", placement.check_constraints, True
+    ),
+    Invariant(
+        "I46",
+        "A VM or a volume changes its node only for a cause, and goes where it was sent",
+        destinations.check_whereabouts,
+        True,
+    ),
     Invariant(
         "L1", "A dead node is removed within the failover bound", recovery.check_dead_nodes_removed
     ),
@@ -236,7 +245,17 @@ INVARIANTS = (
         down.check_vms_come_back,
         allows_for_load=True,
     ),
+    Invariant(
+        "L21",
+        "A node or a volume that should be in service does not stay out",
+        in_service.check_in_service,
+        allows_for_load=True,
+    ),
 )
+
+
+AWAITED = ("I42", "L20", "L21")
+"""The invariants for which the end of a test may have to wait."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -251,9 +270,20 @@ class CheckResult:
         return any(finding.verdict is Verdict.BROKEN for finding in self.findings)
 
 
+def is_pending(record: Record) -> bool:
+    """Return whether the cluster does not match the model yet, but may within a bound."""
+    record = _prepared(record)
+    rules = (each for each in INVARIANTS if each.id in AWAITED)
+    return any(part.is_pending for each in rules for part in _apply_rule(each, record).evidence)
+
+
+def _prepared(record: Record) -> Record:
+    return without_unfounded_excuses(with_vms_of_requests(*identify(record)))
+
+
 def check_record(record: Record) -> CheckResult:
     """Check all invariants. One for which the record has no evidence never counts as holding."""
-    record = without_unfounded_excuses(with_vms_of_requests(*identify(record)))
+    record = _prepared(record)
     forced = next((view for view in record.lines_of(View) if view.forced), None)
     findings = tuple(_check_invariant(invariant, record, forced) for invariant in INVARIANTS)
     inconclusive_reason = ""

@@ -30,7 +30,6 @@ from lab.verify.checker.model import (
 from lab.verify.checker.model_fields import NO_MAC
 from lab.verify.checker.model_steps import EVERYTHING, IN_DOUBT, JOB_TYPES, Step
 from lab.verify.checker.model_transitions import effects_of
-from lab.verify.checker.placement import OwnerCheck
 from lab.verify.checker.record import Line, Reading, Record, Request, Shown, Value
 
 ARRIVAL, READING_BEGINS, READING_ENDS, REPLY = range(4)
@@ -83,10 +82,8 @@ class Observer(Protocol):
 def check_fields(record: Record) -> Iterator[Evidence]:
     if not record.lines_of(Reading):
         raise NotCheckable("the record has no readings of the cluster's objects")
-    owners = OwnerCheck()
-    replay = Replay(record.lines[0].at, owners)
+    replay = Replay(record.lines[0].at)
     replay.run(record)
-    replay.violations["vm"] += owners.violations
     for kind in KINDS:
         if replay.compared[kind]:
             subject = f"the settings of each {kind}"
@@ -103,7 +100,7 @@ def check_fields(record: Record) -> Iterator[Evidence]:
 
 
 class Replay:
-    def __init__(self, start_s: float, observer: Observer) -> None:
+    def __init__(self, start_s: float, observer: Observer | None = None) -> None:
         self.model = Model()
         self._observer = observer
         self.compared = Counter[str]()
@@ -149,7 +146,8 @@ class Replay:
         arrived = self._plan(request)
         effects = arrived.effects
         self._in_flux += (effect.target for effect in effects)
-        self._observer.on_request(self.model, request, [effect.target for effect in effects])
+        if self._observer is not None:
+            self._observer.on_request(self.model, request, [effect.target for effect in effects])
         if request.is_refused:  # but it may be visible until it is rolled back
             self._refused[request.id] = effects
             return
@@ -250,7 +248,8 @@ class Replay:
         for key in keys:
             self._compare(key, reading, [target for target in in_flux if target.has_object(key)])
         model.open_kinds &= {each.kind for each in in_flux if each.name is None}
-        self._observer.on_reading(model, reading, changes, in_flux)
+        if self._observer is not None:
+            self._observer.on_reading(model, reading, changes, in_flux)
         self._in_flux = []
         self._previous = reading
 

@@ -8,7 +8,16 @@ from dataclasses import dataclass
 
 from lab.verify.checker.causes import Interval
 from lab.verify.checker.finding import NotCheckable
-from lab.verify.checker.record import Lab, Leader, Line, Outside, Program, Record, Wires
+from lab.verify.checker.record import (
+    Lab,
+    Leader,
+    Line,
+    Outside,
+    Program,
+    Record,
+    Wires,
+    once_per_record,
+)
 
 LINKS = ""
 DRIFT = 0.01
@@ -30,6 +39,7 @@ class Outage:
     until_s: float = float("inf")
 
 
+@once_per_record
 def find_outages(record: Record) -> list[Outage]:
     """Return the outages in order of their start. Raises NotCheckable without program and link
     lines.

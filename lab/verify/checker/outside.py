@@ -16,7 +16,16 @@ from lab.faults.impact import (
 )
 from lab.verify.checker.causes import AFTERMATH_S, LEAD_S, Activity, Interval, overlap
 from lab.verify.checker.outages import find_outages
-from lab.verify.checker.record import Fault, Load, Program, Record, Request, View
+from lab.verify.checker.record import (
+    Fault,
+    Line,
+    Load,
+    Program,
+    Record,
+    Request,
+    View,
+    once_per_record,
+)
 from lab.verify.checker.requests import accepted_requests
 
 SERVICE_IMPACTS = {"san": LOSES_SAN, "relay": LOSES_ANY}
@@ -43,6 +52,7 @@ def impact_of(fault: Fault) -> Impact:
         return LOSES_ANY
 
 
+@once_per_record
 def latest_faults(record: Record) -> list[Fault]:
     return list({line.id: line for line in record.lines_of(Fault)}.values())
 
@@ -113,6 +123,15 @@ def _with_absent_nodes(record: Record, fault: Activity) -> Activity:
     if not fault.impact.pauses:  # such as the witness, which the remaining nodes may need
         return replace(fault, impact=LOSES_ANY)
     return replace(fault, names=fault.names | absent)
+
+
+def describe_origin(record: Record, line: Line) -> str:
+    """Say which request has asked for something, or since when it has been so."""
+    start_s = record.lines[0].at
+    if isinstance(line, Request):
+        request = f"{line.operation} {line.subject}".strip()
+        return f"{request} asked for that at {line.began_s - start_s:.1f} s"
+    return f"that was so at {line.at - start_s:.1f} s"
 
 
 def overload_during(record: Record, during: Interval, share: float = 0.0) -> str:

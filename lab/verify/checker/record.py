@@ -6,9 +6,10 @@ omitted.
 """
 
 import dataclasses
+import functools
 import json
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import Annotated, Any, ClassVar, Literal, TypeVar
 
@@ -428,6 +429,9 @@ class Shown(Line):
     applied: Annotated[dict[str, Value] | None, FailFast()] = None
     """What a worker or a file shows, by source and field, such as `worker memory_bytes`."""
 
+    facts: Annotated[dict[str, Value], FailFast()] = field(default_factory=dict)
+    """Its state, and what placement depends on beside its settings."""
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Reading(Line):
@@ -503,6 +507,7 @@ LINES: tuple[type[Line], ...] = (
 KINDS: dict[str, TypeAdapter[Line]] = {kind.what: TypeAdapter(kind) for kind in LINES}
 
 L = TypeVar("L", bound=Line)
+T = TypeVar("T")
 
 
 class InvalidRecord(ValueError):
@@ -527,6 +532,9 @@ class Record:
         self.copies = {vm: list(seen.values()) for vm, seen in copies.items()}
         """For each VM, the lines of each of its copies."""
 
+        self.derived: dict[object, Any] = {}
+        """The results of the functions that are marked `once_per_record`."""
+
     def lines_of(self, kind: type[L]) -> Sequence[L]:
         return self._by_type[kind]
 
@@ -550,6 +558,19 @@ class Record:
     def before(self, number: int) -> "Record":
         """Return the part of the record before this line number."""
         return Record(line for line in self.lines if line.number < number)
+
+
+def once_per_record(derive: Callable[[Record], T]) -> Callable[[Record], T]:
+    """Let several rules share what is derived from a record. They must not change it."""
+
+    @functools.wraps(derive)
+    def cached(record: Record) -> T:
+        if derive not in record.derived:
+            record.derived[derive] = derive(record)
+        result: T = record.derived[derive]
+        return result
+
+    return cached
 
 
 def read_record(text: Iterable[str]) -> Record:

@@ -7,7 +7,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
 from lab.verify.checker.causes import Interval
-from lab.verify.checker.record import Program, Record, Request, Settings
+from lab.verify.checker.record import Program, Record, Request, Settings, once_per_record
 
 ENDS_GUEST = ("stopVm", "shutDownVm", "deleteVm", "discardState", "applyCheckpoint")
 HOLDS_GUEST = ("saveVm", "pauseVm", "stopGroup", "stopResource")
@@ -25,6 +25,7 @@ TAKES_STORAGE = (
 )
 
 
+@once_per_record
 def accepted_requests(record: Record) -> list[Request]:
     """Return the requests that may have taken effect, oldest first."""
     latest = {line.id: line for line in record.lines_of(Request)}.values()

@@ -1,12 +1,14 @@
 """I42: a guest that was turned off, saved or paused makes no step until a request allows it."""
 
 import math
+from collections import defaultdict
 from collections.abc import Iterator
 
 from lab.verify.checker.copies import UNOBSERVED
 from lab.verify.checker.disruptions import find_spans
 from lab.verify.checker.evidence import Evidence, evidence_on
 from lab.verify.checker.finding import NotCheckable, counterexample
+from lab.verify.checker.known import SKEW_S
 from lab.verify.checker.outages import find_outages, is_fault_free
 from lab.verify.checker.outside import latest_faults, overload_during
 from lab.verify.checker.record import Event, Guest, Outside, Program, Record, Settings, Span
@@ -30,10 +32,12 @@ PAUSE_ENDINGS = (
 def check_guests_stay_stopped(record: Record) -> Iterator[Evidence]:
     if not record.lines_of(Outside):
         raise NotCheckable("the record has no faults and requests")
-    spans = list(find_spans(record))
+    spans = defaultdict(list)
+    for guest, span in find_spans(record):
+        spans[guest.vm].append((guest, span))
     # The record has neither settings nor events of a VM in another cluster of the same lab.
     for vm in sorted({line.vm for line in record.lines_of(Settings)}):
-        own = [(line, span) for line, span in spans if line.vm == vm]
+        own = spans[vm]
         is_pause_pending = False
         for wish in find_wishes(record, vm):
             if wish.state not in (State.OFF, State.HELD):
@@ -86,8 +90,23 @@ def _judge(record: Record, vm: str, wish: Wish, spans: list[tuple[Guest, Span]])
         event.id == EventId.GROUP_ONLINE and effect_s < event.at < until_s for event in events
     )
     if has_started and wish.state is State.OFF:
+        starts = (each for each in events if each.id == EventId.GROUP_COMING_ONLINE)
+        for start in starts:
+            if wish.since_s + SKEW_S < start.at < until_s - SKEW_S:
+                text = f"{vm} is started on {start.node}, although {_describe(wish)}"
+                return evidence_on(subject, 1, "requests", [counterexample(text, wish.line, start)])
         return evidence_on(subject, 0, "requests", missing=f"it came online, but {UNOBSERVED}")
-    return evidence_on(subject, 1, "requests")
+    is_pending = until_s == math.inf and _is_on_its_way(record, vm, wish)
+    return evidence_on(subject, 1, "requests", is_pending=is_pending)
+
+
+def _is_on_its_way(record: Record, vm: str, wish: Wish) -> bool:
+    """Whether the guest still runs at the end, and may yet be late."""
+    end_s = record.lines[-1].at
+    lines = [copy[-1] for copy in record.copies.get(vm, ()) if copy[-1].does == "runs"]
+    if not lines or _may_take_long(wish, lines[-1]) or end_s > wish.since_s + 2 * DELIVERY_S:
+        return False
+    return not _delay(record, wish.since_s, end_s)
 
 
 def _start_action_s(record: Record, vm: str, wish: Wish) -> float:
@@ -118,6 +137,10 @@ def _later_events(record: Record, vm: str, wish: Wish) -> list[Event]:
 
 
 def _describe(wish: Wish) -> str:
+    if isinstance(wish.line, Settings):
+        return "it was off when the record began, and no request has started it"
+    if wish.operation == "startCluster":
+        return "its priority of 0 forbids a start with the cluster"
     if wish.operation:
         return f"{wish.origin} has asked it not to"
     return "its priority of 0 forbids a start after the loss of its node"
@@ -127,7 +150,7 @@ def _took_effect_s(wish: Wish, later_events: list[Event], spans: list[Span]) -> 
     """Return the time from which no step can be one that was under way when the request came."""
     if wish.state is State.HELD:
         return min((span.ended_s for span in spans if "suspend" in span.holds), default=math.inf)
-    if wish.operation in ("createVm", ""):  # it has never run, or has been lost with its node
+    if wish.operation in ("createVm", "startCluster", ""):  # it had no guest at that time
         return wish.asked_s
     # The cluster has reported the end of the guest, or has decided to start another.
     ids = (EventId.GROUP_OFFLINE, EventId.GROUP_COMING_ONLINE)

@@ -6,12 +6,22 @@ a request depends on more than the record has, the wish is open, and obliges nob
 
 import enum
 import math
+from bisect import bisect_right
+from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
 from lab.verify.checker.causes import AFTERMATH_S
-from lab.verify.checker.record import Event, Owner, Record, Request
-from lab.verify.checker.requests import RESETS_SETTINGS, VmRequests, accepted_requests, value_of
+from lab.verify.checker.known import known_of
+from lab.verify.checker.record import Event, Owner, Record, Request, Settings, once_per_record
+from lab.verify.checker.requests import (
+    DROPS_CLUSTER,
+    RESETS_SETTINGS,
+    TAKES_STORAGE,
+    VmRequests,
+    accepted_requests,
+    value_of,
+)
 from protocol.event_ids import EventId
 
 
@@ -38,13 +48,15 @@ STATES = {
 }
 """What a request asks of the VM that it names."""
 
+FOR_MANY_VMS = ("startCluster", "stopCluster", "pauseNode", *DROPS_CLUSTER, *TAKES_STORAGE)
+
 
 @dataclass(frozen=True, slots=True)
 class Wish:
     """From `since_s` to `until_s`, the guest should be in this state. `line` says why."""
 
     state: State
-    line: Request | Event
+    line: Request | Event | Settings
     since_s: float
     until_s: float = math.inf
     is_certain: bool = False
@@ -56,6 +68,8 @@ class Wish:
 
     @property
     def origin(self) -> str:
+        if isinstance(self.line, Settings):
+            return "the start of the record"
         return f"the request {self.operation}" if self.operation else f"event {self.line.id}"
 
     @property
@@ -64,13 +78,42 @@ class Wish:
 
 
 def find_wishes(record: Record, vm: str) -> list[Wish]:
-    """Return the wishes for a VM in order. There are none before its first request."""
+    """Return the wishes for a VM in order. One that runs has none before its first request."""
+    found = _found(record)
+    if vm not in found:
+        found[vm] = _fold(record, vm)
+    return found[vm]
+
+
+@once_per_record
+def _found(_record: Record) -> dict[str, list[Wish]]:
+    return {}
+
+
+@once_per_record
+def _requests_by_vm(record: Record) -> dict[str | None, list[Request]]:
+    """Those under None may concern any VM."""
+    requests = defaultdict(list)
+    for request in accepted_requests(record):
+        if request.vm is not None and request.operation not in FOR_MANY_VMS:
+            requests[request.vm].append(request)
+        elif request.operation in (*FOR_MANY_VMS, "stopResource", "failResource") or (
+            "ignore_persistent_state" in request.options
+        ):
+            requests[None].append(request)
+    return requests
+
+
+def _fold(record: Record, vm: str) -> list[Wish]:
     wishes: list[Wish] = []
     busy_until_s = -math.inf
     for wish in sorted(_changes(record, vm), key=lambda wish: wish.asked_s):
         if wish.operation == "startCluster" and wish.state is State.RUNNING:
-            wishes = _without_cluster_stop(wishes)
-            continue
+            is_stopped = bool(wishes) and wishes[-1].operation == "stopCluster"
+            if not (is_stopped and _has_no_auto_start(record, vm, wishes[-1], wish)):
+                wishes = _without_cluster_stop(wishes)
+                continue
+            wish = replace(wish, state=State.OFF)
         previous = wishes[-1] if wishes else None
         if previous and previous.state is State.OFF and _starts_nothing(wish):
             continue
@@ -81,6 +124,20 @@ def find_wishes(record: Record, vm: str) -> list[Wish]:
         wishes.append(replace(wish, state=State.OPEN) if is_raced else wish)
         busy_until_s = max(busy_until_s, wish.since_s)
     return wishes
+
+
+def wish_at(record: Record, vm: str, at_s: float) -> Wish | None:
+    wishes = find_wishes(record, vm)
+    index = bisect_right(wishes, at_s, key=lambda wish: wish.asked_s)
+    return wishes[index - 1] if index else None
+
+
+def _has_no_auto_start(record: Record, vm: str, stop: Wish, start: Wish) -> bool:
+    """A VM with the priority 0 stays off when the cluster starts, if it had stopped."""
+    during = (stop.asked_s, start.since_s)
+    events = [each.id for each in record.lines_about(vm, Event) if each.at < start.asked_s]
+    has_stopped = EventId.GROUP_OFFLINE in events[-2:]
+    return has_stopped and known_of(record).value("vm", vm, "group.priority", during) == 0
 
 
 def _without_cluster_stop(wishes: list[Wish]) -> list[Wish]:
@@ -97,7 +154,9 @@ def _starts_nothing(wish: Wish) -> bool:
 
 
 def _changes(record: Record, vm: str) -> Iterator[Wish]:
-    requests = accepted_requests(record)
+    by_vm = _requests_by_vm(record)
+    requests = [*by_vm.get(vm, ()), *by_vm.get(None, ())]
+    yield from _state_at_first(record, vm, requests)
     for request in requests:
         state = _state_after(record, vm, request)
         if state is not None:
@@ -105,13 +164,29 @@ def _changes(record: Record, vm: str) -> Iterator[Wish]:
             is_certain = request.is_done and request.began_s >= record.lab.at
             since_s = request.ended_s or request.began_s + AFTERMATH_S
             yield Wish(state, request, since_s, is_certain=is_certain)
-    for event in record.lines_of(Event):
-        if event.id == EventId.DATABASE_RESTORED or (
-            event.vm == vm and _overrides_a_stop(event, requests)
-        ):
+    yield from (Wish(State.OPEN, event, event.at) for event in _restores(record))
+    for event in record.lines_about(vm, Event):
+        if _overrides_a_stop(record, event):
             yield Wish(State.OPEN, event, event.at)
-        elif event.vm == vm and _is_lost_without_auto_start(record, event, requests):
+        elif _is_lost_without_auto_start(record, event):
             yield Wish(State.OFF, event, event.at, is_certain=True)
+
+
+@once_per_record
+def _restores(record: Record) -> list[Event]:
+    return record.events(EventId.DATABASE_RESTORED)
+
+
+def _state_at_first(record: Record, vm: str, requests: list[Request]) -> Iterator[Wish]:
+    """A VM that is off when the record begins stays so, like one that was turned off."""
+    for line in record.lines_about(vm, Settings)[:1]:
+        is_touched = any(
+            request.began_s <= line.at and (request.ended_s or math.inf) > record.lab.at
+            for request in requests
+        )
+        has_news = any(event.at <= line.at for event in record.lines_about(vm, Event)[:1])
+        if line.is_off and not (line.is_wanted or is_touched or has_news):
+            yield Wish(State.OFF, line, line.at, is_certain=True)
 
 
 def _state_after(record: Record, vm: str, request: Request) -> State | None:
@@ -126,11 +201,17 @@ def _state_after(record: Record, vm: str, request: Request) -> State | None:
     if request.operation == "startCluster" and "ignore_persistent_state" not in request.options:
         return State.RUNNING if request.is_done else None
     during = (request.began_s, request.ended_s or request.began_s)
-    owners = (line for line in record.lines_of(Owner) if line.kind == "vm" and line.name == vm)
-    hosts = {line.node for line in owners} | {copy[0].node for copy in record.copies.get(vm, ())}
-    return (
-        State.OPEN if VmRequests.during(record, vm, hosts, during).may_leave_off(request) else None
-    )
+    requests = VmRequests.during(record, vm, _hosts(record).get(vm, ()), during)
+    return State.OPEN if requests.may_leave_off(request) else None
+
+
+@once_per_record
+def _hosts(record: Record) -> dict[str, set[str]]:
+    hosts = {vm: {copy[0].node for copy in copies} for vm, copies in record.copies.items()}
+    for line in record.lines_of(Owner):
+        if line.kind == "vm":
+            hosts.setdefault(line.name, set()).add(line.node)
+    return hosts
 
 
 def _state_after_resource(request: Request) -> State:
@@ -141,25 +222,27 @@ def _state_after_resource(request: Request) -> State:
     return State.OFF if request.operation == "stopResource" else State.RUNNING
 
 
-def _overrides_a_stop(event: Event, requests: list[Request]) -> bool:
+def _overrides_a_stop(record: Record, event: Event) -> bool:
     """A VM whose save has failed runs on, and a start also starts the groups that it depends on."""
     if event.id == EventId.SAVE_FAILED:
         return True
     return event.id == EventId.GROUP_WAITING and any(
         request.began_s <= event.at <= (request.ended_s or math.inf)
-        for request in requests
+        for request in accepted_requests(record)
         if request.operation in ("startVm", "startGroup", "startResource")
         if request.vm != event.vm
     )
 
 
-def _is_lost_without_auto_start(record: Record, event: Event, requests: list[Request]) -> bool:
+def _is_lost_without_auto_start(record: Record, event: Event) -> bool:
     """A VM that a user has given the priority 0 stays off when it is lost with its node."""
     if event.id != EventId.RESOURCE_FAILED or event.since is None:  # only a lost node has a time
         return False
+    if known_of(record).value("vm", str(event.vm), "group.priority", (event.at, event.at)) == 0:
+        return True
     changes = [
         request
-        for request in requests
+        for request in accepted_requests(record)
         if request.vm in (event.vm, None) and request.began_s < event.at
         if value_of(request, "Priority") is not None or request.operation in RESETS_SETTINGS
     ]

@@ -9,6 +9,7 @@ from lab.verify.checker.model_fields import COMPARED, RESOURCES, SWITCH_SETTINGS
 from lab.verify.checker.model_networks import switch_prefix
 from lab.verify.checker.model_steps import COMPLETED, FAILED, IN_DOUBT
 from lab.verify.checker.record import Shown
+from lab.verify.recording.facts import facts_of
 from lab.verify.recording.requests import as_values
 
 Data = Mapping[str, Any]
@@ -57,7 +58,8 @@ def shown_object(kind: str, row: Data) -> Shown:
     fields = _pick(kind, row)
     if row.get("auto_metric"):  # it then follows the roles and the metrics of all networks
         del fields["metric"]
-    return Shown(at=0.0, kind=kind, name=row["name"], fields=as_values(fields))
+    facts = facts_of(kind, row)
+    return Shown(at=0.0, kind=kind, name=row["name"], fields=as_values(fields), facts=facts)
 
 
 def _shown_cluster(lists: Mapping[str, Any]) -> Shown:
@@ -84,7 +86,8 @@ def _shown_node(node: Data, rows: Rows) -> Shown:
             fields[f"{prefix}net_adapter"] = name_key(switch["net_adapter"])
             fields.update(adapter_fields(switch["host_adapters"], f"{prefix}adapter."))
     is_busy = node["paused"] and not node["stopped"]
-    return Shown(at=0.0, kind="node", name=node["name"], fields=as_values(fields), is_busy=is_busy)
+    line = Shown(at=0.0, kind="node", name=node["name"], fields=as_values(fields), is_busy=is_busy)
+    return replace(line, facts=facts_of("node", node))
 
 
 def _shown_disk(disk: Data) -> Shown:
@@ -136,7 +139,7 @@ def shown_vm(vm: Data, group: Data | None, tree: Data | None = None) -> Shown:
         is_busy = line.is_busy or group["move_pending"] or group["moving_to"] is not None
         is_online = group["state"] == "Online"
         line = replace(line, is_busy=is_busy, owner=group["owner"], is_online=is_online)
-    return replace(line, fields=as_values(fields))
+    return replace(line, fields=as_values(fields), facts=facts_of("vm", vm))
 
 
 def adapter_fields(adapters: Sequence[Data], prefix: str) -> Fields:

@@ -284,6 +284,31 @@ async def drain_with_possible_owners(lab):
     await works(lab, "vm")
 
 
+async def drain_beside_a_classmate(lab):
+    for vm, node in (("vm", "node1"), ("peer", "node2"), ("other", "node3")):
+        await lab.create_vm(vm, node=node)
+    for vm in ("vm", "peer"):
+        await lab.run("group", "set", vm, "AntiAffinityClassNames=dc")
+    await lab.run("drain", "node1")
+
+
+async def drain_to_a_named_node(lab):
+    await lab.create_vm("vm", node="node1")
+    await lab.run("drain", "node1", "--to", "node3")
+
+
+async def kill_and_end_at_once(lab):
+    await lab.create_vm("vm", node="node2")
+    await works(lab, "vm")
+    await lab.fault("kill", "node2")
+
+
+async def stop_and_start_a_node(lab):
+    await lab.create_vm("vm", node="node1")
+    await lab.run("node", "stop", "node3")
+    await lab.run("node", "start", "node3", "--no-wait")
+
+
 TOPOLOGIES = {
     drain_with_nowhere_to_go: TOPOLOGY,
     restart_the_cluster: TOPOLOGY,
@@ -333,7 +358,9 @@ CASES = [
     ("I43", mutants.take_a_paused_node_for_one_in_service, drain_with_nowhere_to_go),
     ("I44", mutants.reset_the_other_settings_of_a_changed_vm, configure_and_rename),
     ("I44", mutants.leave_the_group_behind_in_a_rename, configure_and_rename),
-    ("I44", mutants.take_every_node_for_a_possible_owner, drain_with_possible_owners),
+    ("I45", mutants.take_every_node_for_a_possible_owner, drain_with_possible_owners),
+    ("I45", mutants.ignore_anti_affinity_classes, drain_beside_a_classmate),
+    ("I46", mutants.ignore_the_target_of_a_drain, drain_to_a_named_node),
     ("L1", mutants.never_remove_a_dead_node, kill_after_a_quiet_time),
     ("L2", mutants.never_fail_over, kill_after_a_quiet_time),
     ("L3", mutants.remove_a_healthy_node_after_a_while, migrate_and_wait),
@@ -347,6 +374,8 @@ CASES = [
     ("L20", mutants.turn_off_what_a_drain_cannot_move, drain_with_nowhere_to_go),
     ("L20", mutants.leave_the_vms_off_when_the_cluster_starts, restart_the_cluster),
     ("L20", mutants.leave_a_guest_paused_after_a_checkpoint, take_a_checkpoint),
+    ("L20", mutants.find_no_node_after_a_failure, kill_and_end_at_once),
+    ("L21", mutants.show_a_node_that_was_started_again_as_joining, stop_and_start_a_node),
 ]
 
 

@@ -20,6 +20,7 @@ from lab.verify.checker.record import (
     Wires,
     Write,
 )
+from tests.lab.verify.checker.clusters import cluster, logged, vm
 from tests.lab.verify.checker.lines import (
     NODES,
     OBSERVED,
@@ -144,6 +145,12 @@ CASES: dict[str, tuple[list[Line], list[Line]]] = {
             Reading(at=4.0, began_s=3.0, continues=True),
         ],
     ),
+    "I45": (
+        cluster(vm(changes={"machine.PossibleOwners": ("node1",)}), logged(1200, 9.0, "node2")),
+        cluster(logged(1200, 9.0, "node2")),
+    ),
+    "I46": (cluster(*moved(2.0, 3.0)), cluster(done("migrateVm", at=2.0), *moved(2.0, 3.0))),
+    "L21": (cluster(Status(at=9.0, has_quorum=True, nodes={"node1": "Down"})), cluster()),
     "L1": (
         [*LOST, replace(STAYED[0], at=99.0, vm="other")],
         [*LOST, view(60.0, 2, NODES[:2]), replace(STAYED[0], at=99.0, vm="other")],

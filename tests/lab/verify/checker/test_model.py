@@ -60,17 +60,6 @@ VIOLATIONS = {
     "a deleted VM stays": [done("deleteVm", at=2.0, body={}), reading(5.0)],
     "a rename loses a setting": [SET_A, RENAME, gone(5.0), *shows(5.0, name="db")],
     "an open field changes again": [REVERT, reading(5.0), *shows(9.0, SLOW)],
-    "a group is read on its way to an excluded node": [
-        LIMIT,
-        *shows(5.0, LIMITED, owner="n1"),
-        *shows(7.0, LIMITED, owner="n1", is_busy=True),
-        *shows(9.0, LIMITED, owner="n2", is_online=True),
-    ],
-    "a group goes to an excluded node": [
-        LIMIT,
-        *shows(5.0, LIMITED, owner="n1"),
-        *shows(9.0, LIMITED, owner="n2", is_online=True),
-    ],
 }
 ALLOWED = {
     "a request has its effect": [SET_A, *shows(5.0, A)],
@@ -96,12 +85,7 @@ ALLOWED = {
     "the database is restored": [SET_A, reading(5.0, continues=False)],
     "a request is for another cluster": [replace(SET_A, cluster="other"), reading(5.0)],
     "an operation is of a later release": [done("setColour", at=2.0, body={}), *shows(5.0, A)],
-    "a move was under way before the limit": [
-        LIMIT,
-        *shows(5.0, LIMITED, owner="n1", is_busy=True),
-        *shows(9.0, LIMITED, owner="n2", is_online=True),
-    ],
-    "a move may have preceded the limit": [LIMIT, *shows(5.0, LIMITED, owner="n2", is_online=True)],
+    "a list has each node once": [LIMIT, *shows(5.0, LIMITED, owner="n2", is_online=True)],
 }
 
 

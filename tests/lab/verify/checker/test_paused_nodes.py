@@ -22,7 +22,7 @@ CASES = {
     "queued before": ([*MIGRATES, Event(at=5, id=9041, vm="vm1", attempt=1)], Verdict.KEPT),
     "aborted": (moved(20, 21, "aborted"), Verdict.KEPT),
     "failover": (starts_after("node1", 25), Verdict.BROKEN),
-    "move under way": (starts_after("node1", 10), Verdict.KEPT),
+    "move under way": (starts_after("node1", 10), Verdict.BROKEN),
     "restart of its own": (starts_after("node2", 25), Verdict.KEPT),
 }
 

@@ -1,0 +1,83 @@
+"""L21: a node or a volume that should be in service is not out of it at the end of the record."""
+
+import math
+from collections.abc import Iterator
+
+from lab.verify.checker.down import cluster_obstacles, lost_nodes, overdue
+from lab.verify.checker.evidence import Evidence, evidence_on
+from lab.verify.checker.finding import NotCheckable
+from lab.verify.checker.known import known_of
+from lab.verify.checker.node_states import PAUSED, node_states_of
+from lab.verify.checker.outages import failover_bound_s
+from lab.verify.checker.outside import latest_faults
+from lab.verify.checker.quiet import last_cause_s
+from lab.verify.checker.record import Line, Outside, Record, Request, Status, View
+from lab.verify.checker.requests import DROPS_CLUSTER, DROPS_NODE, TAKES_STORAGE, accepted_requests
+from lab.verify.checker.waits import BOUNDS_S
+from protocol.event_ids import EventId
+
+MAY_KEEP_NODES_OUT = (*DROPS_CLUSTER, *DROPS_NODE, "setNetwork", "updateFunctionalLevel")
+MAY_KEEP_VOLUMES_OFFLINE = (*DROPS_CLUSTER, *TAKES_STORAGE, "stopResource", "failResource")
+
+
+def check_in_service(record: Record) -> Iterator[Evidence]:
+    statuses = [line for line in record.lines_of(Status) if line.has_quorum is not None]
+    if not record.lines_of(Outside) or not statuses or not record.lines_of(View):
+        raise NotCheckable("the record has no faults and requests")
+    requests = accepted_requests(record)
+    starts = [each for each in requests if each.operation in ("stopCluster", "startCluster")]
+    if starts and not (starts[-1].operation == "startCluster" and starts[-1].is_done):
+        raise NotCheckable("the cluster is stopped at the end")
+    if record.events(EventId.DATABASE_RESTORED) or record.lines_of(Outside)[0].has_slow_links:
+        raise NotCheckable("its database was restored, or its links are slow")
+    if obstacle := next(cluster_obstacles(record), ""):
+        raise NotCheckable(obstacle)
+    yield from _nodes(record, statuses, requests)
+    yield from _volumes(record, statuses[-1], requests)
+
+
+def _nodes(record: Record, statuses: list[Status], requests: list[Request]) -> Iterator[Evidence]:
+    """A node that was a member in this record, and that nothing keeps out, is one at its end."""
+    end_s = record.lines[-1].at
+    if any(each.operation in MAY_KEEP_NODES_OUT for each in requests):
+        return
+    has_lost_its_state = any("wipe-state" in fault.text for fault in latest_faults(record))
+    lost = lost_nodes(record)
+    for node, state in statuses[-1].nodes.items():
+        periods = node_states_of(record).during(node, (end_s, end_s))
+        if node in lost or any(period.state != PAUSED for period in periods):
+            continue
+        member = [line for line in statuses if line.nodes.get(node) in ("Up", "Paused")]
+        if state in ("Up", "Paused"):
+            yield evidence_on(node, 1, "nodes")
+        elif member and not has_lost_its_state:
+            yield _judge(record, f"{node} is {state}, but should be Up", statuses[-1], "join")
+
+
+def _volumes(record: Record, status: Status, requests: list[Request]) -> Iterator[Evidence]:
+    """A volume that was Online since the last request that may stop it is Online at the end."""
+    known = known_of(record)
+    end_s = record.lines[-1].at
+    stops_s = (
+        each.ended_s or math.inf for each in requests if each.operation in MAY_KEEP_VOLUMES_OFFLINE
+    )
+    stopped_s = max(stops_s, default=-math.inf)
+    failures = (EventId.DISK_MISSING, EventId.DISK_UNREADABLE, EventId.DISK_OWNER_GAVE_UP)
+    if "Up" not in status.nodes.values() or record.events(*failures, EventId.VOLUME_FAILED):
+        return
+    for volume in known.objects("volume", (end_s, end_s)):
+        lines = known.shown("volume", volume, (-math.inf, end_s))
+        states = [line.facts.get("state") for line in lines if line.at > stopped_s]
+        last = lines[-1]
+        if last.facts.get("state") == "Online":
+            yield evidence_on(volume, 1, "volumes")
+        elif "Online" in states[stopped_s > record.lab.at :]:
+            text = f"{volume} is {last.facts.get('state')}, but should be Online"
+            yield _judge(record, text, last, "volume")
+
+
+def _judge(record: Record, text: str, line: Line, kind: str) -> Evidence:
+    view = record.lines_of(View)[-1]
+    bound_s = BOUNDS_S[kind] + failover_bound_s(record, len(view.votes), view.witness_votes > 0)
+    since_s = max(line.at if kind == "volume" else 0.0, last_cause_s(record))
+    return overdue(record, text.split()[0], text, line, since_s, bound_s)

@@ -1,0 +1,47 @@
+"""What the API shows of an object beside its settings: its state, and what placement depends on."""
+
+import hashlib
+import json
+from collections.abc import Mapping
+from typing import Any
+
+from lab.verify.checker.record import Value
+
+Data = Mapping[str, Any]
+
+EQUIPMENT = ("processor", "personality", "linux_guests", "tracker", "logical_processors")
+"""A VM that can run on one node can run on another that has the same of these."""
+
+
+def facts_of(kind: str, row: Data) -> dict[str, Value]:
+    """The API of an earlier release may lack some, which are then None."""
+    if kind == "vm":
+        return _vm_facts(row)
+    if kind == "node":
+        equipment = json.dumps([row.get(name) for name in EQUIPMENT], sort_keys=True)
+        return {
+            "memory_bytes": row.get("memory_bytes"),
+            "equipment": hashlib.sha256(equipment.encode()).hexdigest()[:8],
+        }
+    if kind == "volume":
+        reached = (each for each in row.get("nodes", ()) if each.get("state_info") != "Unavailable")
+        return {
+            "state": row.get("resource_state"),
+            "reached_by": tuple(each["node"] for each in reached),
+        }
+    return {}
+
+
+def _vm_facts(vm: Data) -> dict[str, Value]:
+    is_local = not vm.get("highly_available") or (vm.get("saved") and not vm.get("home"))
+    has_iso = any(
+        drive.get("kind") == "dvd" and drive.get("path") for drive in vm.get("drives", ())
+    )
+    switches = {adapter.get("switch") for adapter in vm.get("adapters", ())} - {"", None}
+    return {
+        "node": vm.get("node"),
+        "is_at_rest": vm.get("wish") == "off" and vm.get("state") == "Offline",
+        "is_bound": bool(is_local),
+        "has_iso": has_iso,
+        "switches": tuple(sorted(switches)),
+    }

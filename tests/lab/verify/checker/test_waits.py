@@ -1,0 +1,119 @@
+"""An excuse needs a cause that still holds (L20, L21), and a test waits only for what is due."""
+
+from dataclasses import replace
+
+import pytest
+
+from lab.commands.observers import safety_verdict
+from lab.verify.checker.invariants import is_pending
+from lab.verify.checker.record import Program, Shown, Status
+from tests.lab.verify.checker.clusters import MIB, UP, cluster, logged, properties, vm
+from tests.lab.verify.checker.lines import SETTINGS, done, guest, record
+
+
+def status(at, state="Offline", **nodes):
+    return Status(at=at, has_quorum=True, nodes=UP | nodes, vms={"vm1": state})
+
+
+def lost(*others):
+    death = Program(at=50.0, name="node1", does="gone", term=1)
+    failure = logged(1069, 56.0, "node1", since=50.0)
+    return [*guest("node1", 1, 50), death, status(55.0, node1="Down"), failure, *others]
+
+
+def crashed(*others):
+    return [*guest("node1", 1, 50), status(50.5), logged(1069, 50.2, "node1"), *others]
+
+
+def fills(node, priority=2000):
+    changes = {"memory_bytes": 100 * MIB, "group.Priority": priority}
+    return [vm(f"on-{node}", node, changes), logged(1201, 2.0, node, f"on-{node}")]
+
+
+def volume(at, state):
+    return Shown(at=at, kind="volume", name="V", fields={"name": "V"}, facts={"state": state})
+
+
+NO_PLACE = logged(1205, 56.0)
+FAILED = logged(1254, 50.2, "node1")
+FULL = [*fills("node2"), *fills("node3")]
+LOW = [*fills("node2"), *fills("node3", priority=1000)]
+KEEPS = [done("setProperties", "", at=0.1, body={}), replace(SETTINGS, at=0.2, resiliency_s=240)]
+FROZEN = Program(at=50.0, name="node1", does="frozen", term=1)
+UNMONITORED = [
+    *KEEPS,
+    FROZEN,
+    *guest("node1", 1, 50),
+    status(55, node1="Down"),
+    logged(1681, 55, "node1"),
+]
+ONLINE = guest("node1", 1, 200)[:2]
+
+OUTAGES = {
+    "no room": (lost(*FULL, NO_PLACE), "unchecked"),
+    "room on a node": (lost(*fills("node2"), NO_PLACE), "violations"),
+    "room by pre-emption": (lost(*LOW, NO_PLACE), "violations"),
+    "pre-emption is off": (
+        lost(*LOW, properties(MinimumNeverPreemptPriority=0), NO_PLACE),
+        "unchecked",
+    ),
+    "no possible owner": (
+        lost(vm(changes={"machine.PossibleOwners": ("node1",)}), NO_PLACE),
+        "unchecked",
+    ),
+    "files on the lost node": (lost(vm(is_bound=True), NO_PLACE), "unchecked"),
+    "no anti-affinity": (lost(logged(1639, 56.0)), "violations"),
+    "no dependency": (
+        lost(logged(9045, 56.0), replace(SETTINGS, at=57.0, awaits_others=True)),
+        "violations",
+    ),
+    "may still fail over": (crashed(FAILED), "violations"),
+    "may not fail over": (crashed(vm(changes={"group.FailoverThreshold": 0}), FAILED), "expected"),
+    "node is isolated": (UNMONITORED, "expected"),
+    "node is back": (
+        [*UNMONITORED, replace(FROZEN, at=58.0, does="runs"), status(60.0)],
+        "violations",
+    ),
+    "idle guest": ([status(50.5), logged(1069, 50.2, "node1")], "violations"),
+    "node stays out": ([*ONLINE, status(50.0, "Online", node3="Down")], "violations"),
+    "node was stopped": (
+        [*ONLINE, done("stopNode", "node3", body={}), status(50.0, "Online", node3="Down")],
+        None,
+    ),
+    "volume stays offline": ([*ONLINE, volume(1.0, "Online"), volume(70, "Failed")], "violations"),
+    "volume was stopped": (
+        [*ONLINE, volume(1.0, "Online"), done("stopResource", "d", body={}), volume(70, "Offline")],
+        None,
+    ),
+}
+
+
+@pytest.mark.parametrize(("lines", "expected"), OUTAGES.values(), ids=OUTAGES)
+def test_verdict_on_an_outage(lines, expected):
+    told = safety_verdict(record(*cluster(*lines)).lines)
+
+    found = (key for key, texts in told.items() if "L20" in str(texts) or "L21" in str(texts))
+    assert next(found, None) == expected
+
+
+def test_outage_is_named_with_its_cause():
+    told = safety_verdict(record(*cluster(*lost(*FULL, logged(1251, 56.0)))).lines)
+
+    (outage,) = told["outages"]
+    assert "node1 is down; node2 lacks 20 MiB of memory" in outage
+
+
+WAITS = {
+    "healthy": (guest("node1", 1, 71)[:2], False),
+    "failover is due": (lost(), True),
+    "restart is overdue": (crashed(), False),
+    "no room": (lost(*FULL, NO_PLACE), False),
+    "room on a node": (lost(NO_PLACE), True),
+    "node is isolated": (UNMONITORED, False),
+    "stop is on its way": ([*guest("node1", 1, 71)[:2], done("stopVm", at=69.0, body={})], True),
+}
+
+
+@pytest.mark.parametrize(("lines", "expected"), WAITS.values(), ids=WAITS)
+def test_end_of_a_test_waits_only_for_what_is_due(lines, expected):
+    assert is_pending(record(*cluster(*lines, end_s=71.0))) is expected
