@@ -16,7 +16,15 @@ from lab.verify.checker.moves import Kind, Move, whereabouts_of
 from lab.verify.checker.node_states import PAUSED, STOPPED, node_states_of
 from lab.verify.checker.outside import describe_origin, overload_during
 from lab.verify.checker.quiet import disturbance, is_calm
-from lab.verify.checker.record import Line, Owner, Record, Request, Status, once_per_record
+from lab.verify.checker.record import (
+    Line,
+    Networks,
+    Owner,
+    Record,
+    Request,
+    Status,
+    once_per_record,
+)
 from lab.verify.checker.requests import accepted_requests
 from lab.verify.checker.waits import BOUNDS_S
 from protocol.event_ids import EventId
@@ -33,7 +41,14 @@ def check_whereabouts(record: Record) -> Iterator[Evidence]:
         raise NotCheckable("the record has no readings of the cluster's objects")
     examined = Counter[str]()
     violations: defaultdict[str, list[Counterexample]] = defaultdict(list)
-    for rule in (_moves, _accepted_moves, _completed_drains, _moved_volumes, _stopped_nodes):
+    for rule in (
+        _moves,
+        _accepted_moves,
+        _completed_drains,
+        _failed_drains,
+        _moved_volumes,
+        _stopped_nodes,
+    ):
         for subject, violation in rule(record):
             examined[subject] += 1
             violations[subject] += [violation] if violation else []
@@ -144,6 +159,39 @@ def _completed_drains(record: Record) -> Iterator[Result]:
                     text = f"{vm} is still on {node}, whose drain has completed: {origin}"
                     violation = counterexample(text, pause.line, event, line, at_s=reading.at)
         yield node, violation
+
+
+def _failed_drains(record: Record) -> Iterator[Result]:
+    """A drain leaves a running VM behind without a word only if no node could clearly take it."""
+    known = known_of(record)
+    whereabouts = whereabouts_of(record)
+    for event in record.events(EventId.GROUP_NOT_DRAINED):
+        vm = str(event.vm)
+        position = whereabouts.position_of(event) if event.vm else 0
+        node = str(whereabouts.runs_on(vm, position))
+        pause = next(node_states_of(record).during(node, (event.at, event.at)), None)
+        if pause is None or pause.state != PAUSED or not isinstance(pause.line, Request):
+            continue
+        during = (pause.line.began_s, event.at)
+        has_tried = any(each.id != event.id for each in whereabouts.events(vm, during))
+        is_busy = any(line.is_busy for line in known.shown("vm", vm, (event.at, event.at)))
+        networks = record.lines_of(Networks)
+        may_migrate = known.value("node", node, "migration_enabled", during) and all(
+            line.names for line in networks
+        )
+        move = Move(vm, Kind.LIVE, node, node, during, event, position)
+        if has_tried or is_busy or not may_migrate or disturbance(record, during):
+            continue
+        named = (pause.line.body or {}).get("to")
+        for other in known.objects("node", during):
+            question = Question(record, vm, other, during, position, is_live=True)
+            if other == node or named not in (None, other) or obstacle(question):
+                continue
+            if is_calm(record, move):
+                origin = describe_origin(record, pause.line)
+                text = f"{vm} was not drained from {node}, although {other} could take it: {origin}"
+                yield vm, replace(counterexample(text, pause.line, event), vm=vm)
+            break
 
 
 def _moved_volumes(record: Record) -> Iterator[Result]:

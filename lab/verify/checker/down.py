@@ -48,6 +48,11 @@ from lab.verify.checker.wishes import State, Wish, find_wishes
 from protocol.event_ids import EventId
 
 DOWN_AT_THE_END = ", which is down at the end"
+WITNESS_FAILURES = (
+    *(EventId.DISK_WITNESS_UNREACHABLE, EventId.WITNESS_FAILED, EventId.WITNESS_REJECTED),
+    *(EventId.SHARE_WITNESS_UNREACHABLE, EventId.SHARE_WITNESS_FAILED),
+    *(EventId.SHARE_WITNESS_NOT_ARBITRATED, EventId.CLOUD_WITNESS_UNREACHABLE),
+)
 RELEASE_S = 5.0
 RESTORING_REQUESTS = ("startCluster", "startNode", "resumeNode", "joinNode", "clearQuarantine")
 TRANSITIONS = (
@@ -391,6 +396,8 @@ def cluster_obstacles(record: Record) -> Iterator[str]:
     total = sum(view.votes.values()) + view.witness_votes
     if lost.issuperset(view.members) or 2 * (left + view.witness_votes) <= total:
         yield "the remaining nodes have no quorum"
+    elif 2 * left <= total and _may_lack_its_witness(record):
+        yield "the remaining nodes need the witness, which may be unusable"
     operations = ("stopNodeVms", "startNode")
     for request in [each for each in accepted_requests(record) if each.operation in operations][
         -1:
@@ -398,6 +405,14 @@ def cluster_obstacles(record: Record) -> Iterator[str]:
         is_over = any(outage.line.at > request.began_s for outage in find_outages(record))
         if request.operation == "stopNodeVms" and not is_over:
             yield f"{request.subject} is shutting down"
+
+
+def _may_lack_its_witness(record: Record) -> bool:
+    """A witness can break without a fault, and after several failures it may be out of date."""
+    statuses = record.lines_of(Status)
+    has_failed = bool(record.events(*WITNESS_FAILURES))
+    is_in_doubt = has_failed or len(latest_faults(record)) > 1
+    return is_in_doubt and not (statuses and statuses[-1].has_quorum)
 
 
 def _changes_s(record: Record, vm: str) -> Iterator[float]:

@@ -1,19 +1,31 @@
-"""L21: a node or a volume that should be in service is not out of it at the end of the record."""
+"""L21: by the end of the record, nodes and volumes are back in service and VMs have failed back."""
 
 import math
 from collections.abc import Iterator
 
+from lab.verify.checker.constraints import Question, keeps_soft_affinity, obstacle
 from lab.verify.checker.down import cluster_obstacles, lost_nodes, overdue
 from lab.verify.checker.evidence import Evidence, evidence_on
 from lab.verify.checker.finding import NotCheckable
+from lab.verify.checker.identity import CREATION_EVENTS
 from lab.verify.checker.known import known_of
+from lab.verify.checker.moves import Kind, whereabouts_of
 from lab.verify.checker.node_states import PAUSED, node_states_of
 from lab.verify.checker.outages import failover_bound_s
-from lab.verify.checker.outside import latest_faults
-from lab.verify.checker.quiet import last_cause_s
-from lab.verify.checker.record import Line, Outside, Record, Request, Status, View
+from lab.verify.checker.outside import describe_origin, latest_faults
+from lab.verify.checker.quiet import last_cause_s, last_change_s
+from lab.verify.checker.record import (
+    Attempt,
+    Line,
+    Networks,
+    Outside,
+    Record,
+    Request,
+    Status,
+    View,
+)
 from lab.verify.checker.requests import DROPS_CLUSTER, DROPS_NODE, TAKES_STORAGE, accepted_requests
-from lab.verify.checker.waits import BOUNDS_S
+from lab.verify.checker.waits import BOUNDS_S, DEFAULT
 from protocol.event_ids import EventId
 
 MAY_KEEP_NODES_OUT = (*DROPS_CLUSTER, *DROPS_NODE, "setNetwork", "updateFunctionalLevel")
@@ -30,8 +42,13 @@ def check_in_service(record: Record) -> Iterator[Evidence]:
         raise NotCheckable("the cluster is stopped at the end")
     if record.events(EventId.DATABASE_RESTORED) or record.lines_of(Outside)[0].has_slow_links:
         raise NotCheckable("its database was restored, or its links are slow")
-    if obstacle := next(cluster_obstacles(record), ""):
-        raise NotCheckable(obstacle)
+    if reason := next(cluster_obstacles(record), ""):
+        raise NotCheckable(reason)
+    if any(fault.ended_s is None and not fault.silences for fault in latest_faults(record)):
+        raise NotCheckable("a fault is still active")
+    if lost_nodes(record) and not statuses[-1].has_quorum:
+        raise NotCheckable("the cluster has lost nodes and its quorum")
+    yield from _failbacks(record)
     yield from _nodes(record, statuses, requests)
     yield from _volumes(record, statuses[-1], requests)
 
@@ -74,6 +91,41 @@ def _volumes(record: Record, status: Status, requests: list[Request]) -> Iterato
         elif "Online" in states[stopped_s > record.lab.at :]:
             text = f"{volume} is {last.facts.get('state')}, but should be Online"
             yield _judge(record, text, last, "volume")
+
+
+def _failbacks(record: Record) -> Iterator[Evidence]:
+    """A VM that has failed over returns when a better preferred owner is back, if it is set to."""
+    known = known_of(record)
+    end_s = record.lines[-1].at
+    whereabouts = whereabouts_of(record)
+    migrated = {line.vm for line in record.lines_of(Attempt)}
+    created = {event.vm for event in record.events(*CREATION_EVENTS)}
+    joined_s = {event.node: event.at for event in record.events(EventId.NODE_JOINED)}
+    networks = record.lines_of(Networks)
+    # A failback waits for minutes after another, and a migration may have been one.
+    for move in {move.vm: move for move in whereabouts.moves}.values():
+        vm = move.vm
+        during = (move.during[1], end_s)
+        last = whereabouts.stay(vm, math.inf).event
+        policy = known.setting("vm", vm, "group.autofailbacktype", during)
+        if move.kind is not Kind.FAILOVER or vm in migrated or vm not in created:
+            continue
+        if policy is None or not policy.value or last is None or last.id != EventId.GROUP_ONLINE:
+            continue
+        has_window = known.value("vm", vm, "group.failbackwindowstart", during) != DEFAULT
+        may_migrate = known.value("node", move.target, "migration_enabled", during)
+        if has_window or not (may_migrate and networks and networks[-1].names):
+            continue
+        order = [*(known.names("vm", vm, "group.preferredowners", during) or ()), move.target]
+        since_s = last_change_s(record)
+        for node in order[: order.index(move.target)]:
+            question = Question(record, vm, node, (since_s, end_s), is_live=True)
+            is_back = joined_s.get(node, -math.inf) > move.during[1]
+            if is_back and not (obstacle(question) or any(keeps_soft_affinity(question))):
+                origin = describe_origin(record, policy.since)
+                text = f"{vm} is on {move.target}, but should have failed back to {node}: {origin}"
+                yield overdue(record, vm, text, policy.since, since_s, BOUNDS_S["failback"])
+                break
 
 
 def _judge(record: Record, text: str, line: Line, kind: str) -> Evidence:

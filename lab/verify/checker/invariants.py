@@ -247,7 +247,7 @@ INVARIANTS = (
     ),
     Invariant(
         "L21",
-        "A node or a volume that should be in service does not stay out",
+        "Nodes and volumes return to service, and VMs fail back",
         in_service.check_in_service,
         allows_for_load=True,
     ),

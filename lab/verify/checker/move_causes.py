@@ -22,6 +22,7 @@ STARTS = ("startVm", "startGroup", "startResource")
 MAY_MOVE = ("applyCheckpoint", "moveStorage", "failResource", "importVm", "createVm")
 """These leave the choice of a node open."""
 
+CORE_GROUPS = ("cluster group", "available storage")
 BALANCER_LIMITS = {1: 0.8, 2: 0.7, 3: 0.6}
 """The share of a node's memory above which it is overloaded, by AutoBalancerLevel."""
 
@@ -53,7 +54,8 @@ def judged_moves(record: Record) -> list[Move]:
         if "clock" in fault.text and any("coordinator" in name for name in fault.victims)
     ]
     until_s = min([math.inf, *restores_s, *clocks_s])
-    return [move for move in whereabouts_of(record).moves if move.during[1] < until_s]
+    moves = (move for move in whereabouts_of(record).moves if move.during[1] < until_s)
+    return sorted(moves, key=lambda move: move.during[1])
 
 
 @once_per_record
@@ -73,8 +75,17 @@ def causes_of_moves(record: Record) -> dict[Move, list[Cause]]:
         requested = [_requested(record, each, move) for each in unused[move.vm]]
         found = [cause for cause in requested if cause is not None]
         causes[move] = [*found, *_other_causes(record, move)]
+        if any(_may_be_for(request, move) for request in coming[None]):
+            causes[move].append(UNKNOWN)
         unused[move.vm] = _without_used(unused[move.vm], found, move)
     return causes
+
+
+def _may_be_for(request: Request, move: Move) -> bool:
+    """A request whose VM is not known may name this one by an id that the record lacks."""
+    is_recent = move.during[0] < (request.ended_s or math.inf) + AFTERMATH_S
+    is_for_a_vm = request.subject.casefold() not in CORE_GROUPS
+    return is_for_a_vm and is_recent and request.began_s <= move.during[1]
 
 
 def _requested(record: Record, request: Request, move: Move) -> Cause | None:
@@ -87,6 +98,8 @@ def _requested(record: Record, request: Request, move: Move) -> Cause | None:
             if may_apply and (is_recent or _is_job(request))
             else None
         )
+    if operation in STARTS and move.kind is Kind.AT_REST:  # it was placed, and stopped again
+        return Cause(request)
     if operation in STARTS:
         return Cause(request, awaits_providers=True) if move.kind is Kind.START else None
     if move.kind is Kind.LIVE and operation != "migrateVm":
@@ -150,7 +163,7 @@ def _other_causes(record: Record, move: Move) -> Iterator[Cause]:
             yield Cause()
         return
     yield from _drains(record, move)
-    if move.kind is Kind.AT_REST and disturbance(record, move.during):
+    if move.kind is Kind.AT_REST and (disturbance(record, move.during) or _was_lost(record, move)):
         yield UNKNOWN
     if move.kind is Kind.COLD:
         return
@@ -164,6 +177,13 @@ def _other_causes(record: Record, move: Move) -> Iterator[Cause]:
     )
     if is_automatic:
         yield Cause()
+
+
+def _was_lost(record: Record, move: Move) -> bool:
+    return any(
+        event.node == move.source and event.at <= move.during[1]
+        for event in record.events(EventId.NODE_REMOVED)
+    )
 
 
 def _was_off(record: Record, move: Move) -> bool:

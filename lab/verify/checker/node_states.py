@@ -23,9 +23,8 @@ BEGINS = {
 }
 ENDS = {
     "resumeNode": (PAUSED,),
-    "startNode": (STOPPED, QUARANTINED),
+    "startNode": (STOPPED,),
     "clearQuarantine": (STOPPED, QUARANTINED),
-    "joinNode": (),
 }
 """The states that an operation on a node begins and ends. The end of a shutdown is not known."""
 

@@ -23,6 +23,7 @@ from protocol.event_ids import EventId
 SETTLE_S = 3.0
 """A node that has joined is connected to all others, and to the volumes, within this time."""
 
+QUEUE_S = 120.0
 RECONNECT_S = 5.0
 """How long placement may wait for a node to reach a volume's new owner."""
 
@@ -51,6 +52,14 @@ def is_calm(record: Record, move: Move) -> bool:
         return False
     has_volumes = any(line.volumes for line in record.lines_about(move.vm, Settings))
     for event in _changes(record):
+        if event.id == EventId.MIGRATION_QUEUED:  # it may hold a slot of any node
+            if (
+                move.kind is Kind.LIVE
+                and from_s - QUEUE_S < event.at < at_s
+                and event.vm != move.vm
+            ):
+                return False
+            continue
         if event.id == EventId.NODE_JOINED and from_s - SETTLE_S < event.at < at_s:
             return False
         # A live migration takes the best of the nodes that have reconnected.
@@ -87,4 +96,6 @@ def last_change_s(record: Record) -> float:
 
 @once_per_record
 def _changes(record: Record) -> list[Event]:
-    return record.events(EventId.NODE_JOINED, EventId.DISK_ONLINE, EventId.DISK_MOVING)
+    return record.events(
+        EventId.MIGRATION_QUEUED, EventId.NODE_JOINED, EventId.DISK_ONLINE, EventId.DISK_MOVING
+    )

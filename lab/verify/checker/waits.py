@@ -21,6 +21,7 @@ BOUNDS_S = {
     "transition": 180.0,
     "volume": 30.0,
     "join": 30.0,
+    "failback": 15.0,
     "return of a guest": 15.0,
 }
 """How long each kind of outage may last after its cause has ended.

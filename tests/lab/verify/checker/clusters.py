@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from lab.verify.checker.record import End, Event, Owner, Reading, Shown, Status
+from lab.verify.checker.record import End, Event, Networks, Owner, Reading, Shown, Status
 from tests.lab.verify.checker.lines import NODES, OBSERVED, SETTINGS
 
 MIB = 2**20
@@ -68,6 +68,7 @@ def cluster(*lines, end_s=200.0):
         *(replace(SETTINGS, vm=line.name) for line in vms),
         *(Owner(at=0.5, kind="vm", name=each.name, node=each.owner, epoch=1) for each in running),
         Status(at=0.5, has_quorum=True, nodes=UP, vms={each.name: "Online" for each in running}),
+        Networks(at=0.5, names=("lan",)),
         *objects,
         reading(1.0),
         *(line for line in lines if line not in first),

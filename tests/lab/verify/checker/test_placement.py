@@ -180,6 +180,8 @@ CASES = {
     "resume without failback": ([done("resumeNode", "node2", body={}), *migrates()], "I46"),
     "overloaded node": ([vm("peer", changes={"memory_bytes": 70 * MIB}), *migrates()], None),
     "completed drain leaves a VM": ([drain(), Event(at=55.0, id=9025, node="node1")], "I46"),
+    "drain gives up": ([drain(), logged(1137, 55.0, "node1")], "I46"),
+    "drain has no target": ([drain(to="node3"), NODE3_DOWN, logged(1137, 55.0, "node1")], None),
     "volume stays": ([*MOVES_VOLUME, volume_on("node2", 11)], None),
     "volume never moves": (MOVES_VOLUME, "I46"),
     "volume moves on": ([*MOVES_VOLUME, volume_on("node2", 11), volume_on("node3", 12)], "I46"),

@@ -49,7 +49,21 @@ UNMONITORED = [
 ]
 ONLINE = guest("node1", 1, 200)[:2]
 
+
+def returns(policy):
+    changes = {"group.PreferredOwners": ("node1",), "group.AutoFailbackType": policy}
+    failover = [
+        logged(1200, 56.0, "node2"),
+        logged(1201, 57.0, "node2"),
+        *guest("node2", 57, 200)[:2],
+    ]
+    back = [Program(at=60.0, name="node1", does="runs", term=1), logged(1062, 61.0, "node1", None)]
+    return lost(vm(changes=changes), logged(9030, 0.0), *failover, *back, status(62.0, "Online"))
+
+
 OUTAGES = {
+    "no failback": (returns(policy=1), "violations"),
+    "failback is off": (returns(policy=0), None),
     "no room": (lost(*FULL, NO_PLACE), "unchecked"),
     "room on a node": (lost(*fills("node2"), NO_PLACE), "violations"),
     "room by pre-emption": (lost(*LOW, NO_PLACE), "violations"),
