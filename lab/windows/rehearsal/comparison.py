@@ -137,6 +137,7 @@ class Comparison:
         yield from self._failed_failbacks()
         yield from self._failed_round_trips()
         yield from self._unmoved_roles()
+        yield from self._unreturned_roles()
         yield from self._wrong_nodes()
         yield from self._wrong_power_states()
         yield from self._wrong_items()
@@ -173,10 +174,9 @@ class Comparison:
 
     def _unreturned_vms(self) -> Iterator[Goal]:
         """A script that moves VMs away and back ends as it began, so only a failed move counts."""
-        done = [call for call in self.run.changes if call.result != "failed"]
         last_moves = {
             resolve(vm_of(self.run, write), self.run.after.vms): call
-            for call in sorted([*done, *self.failed], key=lambda call: call.at)
+            for call in self._changes_in_order()
             for write in writes_of(call)
             if write.action == "migrate" or write.effect is Effect.MOVE
         }
@@ -192,6 +192,10 @@ class Comparison:
             is_excused = name in self.excuses.vms or expected.node in self.excuses.nodes
             if has_failed and not is_excused and vm.node != expected.node:
                 yield f"node of {name}", f"{name} was not moved back to {expected.node}"
+
+    def _changes_in_order(self) -> list[Call]:
+        done = [call for call in self.run.changes if call.result != "failed"]
+        return sorted([*done, *self.failed], key=lambda call: call.at)
 
     def _failed_failbacks(self) -> Iterator[Goal]:
         """`Resume-ClusterNode` returns before its failback, and has no error if that fails."""
@@ -240,6 +244,18 @@ class Comparison:
             has_stayed = node == self.run.before.owners.get(key)
             if is_goal and has_stayed and (collection, name.lower()) in failures:
                 yield f"node of {name}", f"{name} is still on {node}"
+
+    def _unreturned_roles(self) -> Iterator[Goal]:
+        """As `_unreturned_vms`, for volumes, the core group and the group of the free disks."""
+        last_moves = {role: call for call in self._changes_in_order() for role in _moves([call])}
+        for key, node in self.run.after.owners.items():
+            collection, name = key
+            home = self.clean.after.owners.get(key)
+            if home != self.clean.before.owners.get(key) or home in (None, node):
+                continue
+            move = last_moves.get((collection, name.lower()))
+            if move and not self.case.took_effect(move) and home not in self.excuses.nodes:
+                yield f"node of {name}", f"{name} was not moved back to {home}"
 
     def _wrong_nodes(self) -> Iterator[Goal]:
         for name, expected in self.clean.after.nodes.items():

@@ -147,6 +147,25 @@ def test_volume_or_core_group_must_move_only_if_the_script_moves_it(key):
     assert findings(replace(clean, calls=[DRAIN]), stayed) == []
 
 
+@pytest.mark.parametrize(
+    "key", [("/volumes", "Volume1"), ("/groups", "Cluster Group"), ("/groups", "Available Storage")]
+)
+def test_role_must_return_to_its_node_only_if_the_move_back_has_failed(key):
+    home = replace(cluster(), owners={key: "node2"})
+    away = call(3, "Move-It", f"POST {'/'.join(key).replace(' ', '%20')}/move")
+    back = replace(away, line=4, at=4)
+    failed = call(4, "Move-It", **FAULT)
+    clean = run(home, home, calls=[away, back])
+    stayed = run(replace(home, owners={key: "node3"}), home, calls=[away, failed])
+    case = CallFails(call=back)
+
+    assert findings(clean, stayed, case) == [("false-success", 4)]
+    assert findings(clean, replace(stayed, exit_code=1), case) == []
+    assert findings(clean, replace(stayed, after=home), case) == []
+    assert findings(clean, replace(stayed, calls=[away, failed, replace(back, at=5)]), case) == []
+    assert findings(clean, replace(stayed, killed=frozenset({"node2"})), case) == []
+
+
 def test_move_of_a_volume_that_a_failed_read_has_skipped_is_a_false_success():
     before = replace(cluster(), owners={("/volumes", "Volume1"): "node1"})
     after = replace(cluster(), owners={("/volumes", "Volume1"): "node2"})
