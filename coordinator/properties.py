@@ -470,8 +470,11 @@ class SetPropertiesPlan(Operation[SetProperties]):
             stored_name = _STORED_AS.get(checked[0], checked[0])
             cluster = _with_property(cluster, stored_name, checked[1])
             changed[stored_name] = checked[1]
-        refusal = _check_emulated(core_state.cache, changed)
-        if refusal := refusal or core_state.neighbours.check_name(cluster.name):
+        if refusal := _check_emulated(core_state.cache, changed):
+            return refusal
+        # A cluster of an earlier release keeps a name that is no longer valid.
+        is_renamed = cluster.name != value(core_state.cache, "Name")
+        if is_renamed and (refusal := core_state.neighbours.check_name(cluster.name)):
             return refusal
         if self.changes_heartbeat:
             longest_s = max(core_state.cache.quiet_period_s, cluster.timing.grant_expiry_s)

@@ -1,9 +1,10 @@
-"""How names are compared, looked up and logged, and what a VM may be called.
+"""How names are compared, looked up and logged, and which ones are valid.
 
 As on Windows, a name keeps the spelling that it was given and is compared without case.
 """
 
 import functools
+import re
 import unicodedata
 from collections.abc import Iterable, Mapping
 from typing import TypeVar
@@ -19,6 +20,11 @@ VM_NAME_CHARS_MAX = 100
 VM_NAME_HINT = (
     f"use 1 to {VM_NAME_CHARS_MAX} printable characters, other than '.', '..' and only spaces"
 )
+
+HOST_NAME_HINT = "use 1 to 32 of a-z, A-Z, 0-9 and -, with no - at either end"
+
+DEFAULT_WITNESS_NAME = "Witness"
+"""Name of a witness for which the operator gave none."""
 
 FILE_NAME_BYTES_MAX = 192
 """In UTF-8. Leaves room for affixes such as .json."""
@@ -138,6 +144,16 @@ def is_printable(text: str) -> bool:
     return text.isprintable() or all(
         char.isprintable() or unicodedata.category(char) == "Zs" for char in text
     )
+
+
+def is_host_name(name: str) -> bool:
+    """Return whether `name` is valid for a cluster, a host or an interface."""
+    return bool(re.fullmatch(r"[A-Za-z0-9]([A-Za-z0-9-]{0,30}[A-Za-z0-9])?", name))
+
+
+def witness_phrase(name: str) -> str:
+    """Return what follows "the" where a sentence names a witness."""
+    return "witness" if name == DEFAULT_WITNESS_NAME else f"witness {name}"
 
 
 def is_vm_name(name: str) -> bool:

@@ -88,6 +88,19 @@ MAY_SEARCH_MESSAGES = {
     "coordinator/store/io/etcd_gateway.py",
     "coordinator/store/upgrade.py",
 }
+COMMAND_START = re.compile(r"hvlab((?: -{0,2}[a-z][\w-]*)+) $")
+# These tell a sentence about hvlab from a command.
+PROSE_WORDS = {"adds", "and", "cannot", "exited", "has", "lists", "reads", "runs", "supports"}
+# Their values are constants, numbers, or several words that are quoted already.
+MAY_FORMAT_COMMANDS = {
+    "cli/commands/vm/drives.py",
+    "lab/bench/cluster/whatif.py",
+    "lab/bench/console/measure.py",
+    "lab/bench/experiment/arranging.py",
+    "lab/commands/demo/linux.py",
+    "lab/console_host/lab_faults.py",
+    "lab/verify/chaos/campaign.py",
+}
 VAGUE_NAMES = {"one", "found", "told"}
 ASSERTION_NAME = re.compile(r"(assert|check|expect|raises|warns|deprecated_call|fail)(_|$)")
 LOCK_FILE = re.compile(r".*[.-]lock(\.\w+)?")
@@ -394,6 +407,17 @@ def undocumented(root: Path) -> list[str]:
     return problems
 
 
+def unquoted_advice(module: Module) -> Iterator[str]:
+    """A message puts a value into a command only with `advise`, which quotes it."""
+    if module.package == "tests" or module.path.as_posix() in MAY_FORMAT_COMMANDS:
+        return
+    for node in module.nodes:
+        for part in node.values[:-1] if isinstance(node, ast.JoinedStr) else ():
+            command = isinstance(part, ast.Constant) and COMMAND_START.search(str(part.value))
+            if command and PROSE_WORDS.isdisjoint(command[1].split()):
+                yield f"{module.path}:{node.lineno} formats hvlab{command[1]}: use advise()"
+
+
 MODULE_RULES = (
     forbidden_imports,
     checker_imports,
@@ -406,6 +430,7 @@ MODULE_RULES = (
     searched_messages,
     vague_names,
     markup_readers,
+    unquoted_advice,
 )
 REPOSITORY_RULES = (addresses_in_locks, loose_pins, undocumented)
 RULES = (*MODULE_RULES, *REPOSITORY_RULES)
@@ -476,6 +501,7 @@ INVALID_EXAMPLES: list[tuple[Rule, str, str]] = [
     (missing_assertions, "tests/test_x.py", "def test_x():\n    failures()\n    verify(2)"),
     (searched_messages, "coordinator/core.py", "is_full = 'no space' in report.reason"),
     (searched_messages, "agent/core.py", "is_full = str(error).startswith(NO_SPACE)"),
+    (unquoted_advice, "coordinator/core.py", "text = f'run hvlab vm start {vm} first'"),
     (vague_names, "agent/core.py", "names = [one.name for one in vms]"),
     (vague_names, "lab/process/home.py", "def f():\n    found: list[str] = []"),
     (vague_names, "cli/results.py", "def f(told): ..."),

@@ -13,6 +13,7 @@ from agent.actions import NodeRecord
 from protocol.codec import PROTOCOL_VERSION
 from protocol.errors import Refused
 from protocol.installation import Installation
+from protocol.io.os_errors import in_words
 from protocol.names import ClusterId, Term, Timing, ViewNumber, VoteConfig
 from protocol.schema import Schema
 
@@ -62,8 +63,8 @@ class StateFolder:
             return read_record(self.path)
         except Exception as error:
             raise Refused(
-                f"{self.path / 'node.msgpack'} cannot be read ({error}); restore it, or remove "
-                "that file once the cluster shows the node as Down, then restart the agent"
+                f"{self.path / 'node.msgpack'} cannot be read ({in_words(error)}); restore it, or "
+                "remove that file once the cluster shows the node as Down, then restart the agent"
             ) from error
 
     def save(self, record: NodeRecord) -> None:

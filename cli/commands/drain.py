@@ -14,6 +14,7 @@ from cli.render.progress import MigrationProgress
 from cli.results import MemoryWatch, OperationFailed, watch_memory
 from cli.session import Command, Data, Session, examples
 from cli.waiting import Superseded, get_after_request, get_during_outage, wait_for_row
+from protocol.advice import advise
 from protocol.naming import resolve
 from protocol.units import plural
 
@@ -151,7 +152,7 @@ def _render_drain(data: Data, failure: str, compares_forecast: bool) -> list[str
     node, moved, offline = data["node"], data["moved"], ", ".join(data.get("taken_offline", ()))
     summary = f"{plural(len(moved), 'VM')} moved" if moved or offline else "nothing to move"
     summary += f", {offline} taken offline" if offline else ""
-    done = f"{node} is drained: {summary}. Run hvlab resume {node} to return it to service."
+    done = f"{node} is drained: {summary}. Run {advise('resume', node)} to return it to service."
     lines = [failure or done]
     if failure and offline:
         lines.append(f"Taken offline: {offline}.")

@@ -15,10 +15,11 @@ from cli.errors import EXIT_OK, RequestRefused, UsageError
 from cli.listing import After, InState, Limit, Listing, Pattern
 from cli.paths import path
 from cli.render import cluster, quorum
-from cli.results import watch_memory
+from cli.results import OperationFailed, watch_memory
 from cli.session import Command, Data, NoWait, Session, examples
 from cli.settled import wait_for_started_nodes
 from cli.waiting import wait_for_node
+from protocol.advice import describe_dead_node
 from protocol.error_codes import ErrorCode
 from protocol.units import parse_rate
 from protocol.vm_settings.host import HOST_SETTINGS
@@ -126,11 +127,20 @@ async def stop_or_start(
             session.stderr.print(warning)
         if warnings and await _is_cluster_stopped(session):
             state = ()  # the node stays Joining until enough others are started
+        if "Up" in state:
+            await _require_agent(session, name)
         row = await (wait_for_node(session, name, state) if state else session.api.node(name))
         if "Up" in state:
             await wait_for_started_nodes(session, [name], f"{name} was started")
             row = await session.api.node(name)
         return await watch.show(row, lambda: [f"{name}: {row['state']}."])
+
+
+async def _require_agent(session: Session, name: str) -> None:
+    """The start of a stopped node is stored even if it has died since, but no wait would end."""
+    row = await session.api.node(name)
+    if row["state"] == "Down" and not row["connected"]:
+        raise OperationFailed(ErrorCode.NODE_DOWN, describe_dead_node(name))
 
 
 async def _is_cluster_stopped(session: Session) -> bool:

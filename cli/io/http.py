@@ -7,6 +7,7 @@ import h11
 from cli.errors import Unreachable
 from cli.sse import EventReader, ServerEvent, StreamTooLong
 from protocol.client.io.http import TIMED_OUT, Transport, redact
+from protocol.io.os_errors import in_words
 
 STREAM_IDLE_TIMEOUT_S = 60.0
 """The event stream sends at least a keep-alive comment more often than this."""
@@ -35,7 +36,7 @@ class Http(Transport):
                     for event in reader.feed(chunk):
                         yield event
             except (OSError, h11.RemoteProtocolError, StreamTooLong) as exc:
-                reason = str(exc) or TIMED_OUT
+                reason = in_words(exc) or TIMED_OUT
                 raise Unreachable(f"lost the event stream from {redact(base)}: {reason}") from exc
 
     async def page(self, base: str, path: str) -> bytes:
@@ -45,7 +46,7 @@ class Http(Transport):
                 status = await exchange.send("GET", path, {}, self._token_header(), b"")
                 content = await exchange.read_body()
             except (OSError, h11.RemoteProtocolError) as exc:
-                reason = str(exc) or TIMED_OUT
+                reason = in_words(exc) or TIMED_OUT
                 raise Unreachable(
                     f"lost the connection to the API at {redact(base)}: {reason}"
                 ) from exc

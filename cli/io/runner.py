@@ -42,6 +42,7 @@ from cli.session import Command, CommonOptions
 from protocol.client.errors import LabError
 from protocol.client.io.api_client import RETRY_TIMEOUT_S
 from protocol.client.io.http import ACCEPTS_ANY_RELEASE
+from protocol.io.os_errors import in_words
 from protocol.naming import escape_controls
 
 INTERRUPTED = 130
@@ -217,7 +218,7 @@ def invoke(program: Program, args: Sequence[str], runner: LiveRunner) -> int:
             traceback.print_exc()
         if isinstance(exc, OSError) and exc.errno in (errno.ENOSPC, errno.EDQUOT):
             return _report_error(runner, args, DiskFull(exc), EXIT_FAILED)
-        message = f"internal error ({type(exc).__name__}: {exc})"
+        message = f"internal error ({type(exc).__name__}: {in_words(exc)})"
         hint = "set HVLAB_DEBUG=1 for a traceback"
         return _report_error(
             runner, args, InternalError(f"{' '.join(message.split())}: {hint}"), EXIT_FAILED

@@ -14,7 +14,7 @@ from cli.session import Renderables
 from protocol import migration_times
 from protocol.migration_notes import migration_notes
 from protocol.names import PAGE_BYTES, Step
-from protocol.naming import escape_controls
+from protocol.naming import DEFAULT_WITNESS_NAME, escape_controls
 from protocol.units import (
     MB,
     MIB,
@@ -144,7 +144,9 @@ def heading(data: Row) -> list[str]:
         lines = [f"Cluster {data['cluster']}: quorum is UNKNOWN without a leader"]
     if witness := quorum.get("witness"):
         holder = f" by {witness['holder']}" if witness.get("holder") else ""
-        lines.append(f"Witness {witness['name']}: {witness['state']}{holder}")
+        is_unnamed = witness["name"] == DEFAULT_WITNESS_NAME
+        title = witness.get("resource", "Witness") if is_unnamed else f"Witness {witness['name']}"
+        lines.append(f"{title}: {witness['state']}{holder}")
     if quorum.get("forced"):
         lines.append("Quorum is FORCED: this is safe only if no other node is running.")
     leader_line = f"Leader: {text(data.get('leader'))} (term {text(data.get('term'))})"

@@ -21,6 +21,7 @@ from console.live.markup import (
     table,
     tag,
 )
+from protocol.advice import advise
 from protocol.api.attempts import Attempt
 from protocol.migration_notes import migration_notes
 from protocol.names import PAGE_BYTES, Step
@@ -260,7 +261,7 @@ def _why(attempt: Attempt, why: Data | None) -> Content:
         )
         for answer in why["answers"]
     )
-    return answers, note(f"The same answer: hvlab why {attempt['attempt']}")
+    return answers, note(f"The same answer: {advise('why', attempt['attempt'])}")
 
 
 def _cause(cause: Data) -> Markup:

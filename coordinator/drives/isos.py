@@ -7,6 +7,7 @@ starts or migrates there.
 from coordinator.requests import Declined
 from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
+from protocol.advice import advise
 from protocol.error_codes import ErrorCode
 from protocol.names import NodeName, VmName, VmSpec
 
@@ -36,7 +37,7 @@ def problem(state: CoreState, node: NodeName, spec: VmSpec, source: NodeName | N
 def remedy(vm: VmName, spec: VmSpec) -> str:
     if not spec.isos:
         return "upgrade the agent"
-    return f"eject it (`hvlab vm eject {vm}`), or put it on a shared volume"
+    return f"eject it (`{advise('vm eject', vm)}`), or put it on a shared volume"
 
 
 def refusal(node: NodeName, vm: VmName, spec: VmSpec, reason: str) -> Declined:

@@ -26,7 +26,7 @@ from protocol.names import (
     VolumeName,
     VoteConfig,
 )
-from protocol.naming import escape_controls, file_name
+from protocol.naming import escape_controls, file_name, witness_phrase
 from protocol.units import exact_size, format_duration, format_size, plural
 from protocol.windows.personalities import Feature
 
@@ -205,7 +205,7 @@ def forced_cluster_met(node: NodeName) -> LogEntry:
 
 
 def quorum_changed(mode: str, witness: str | None) -> LogEntry:
-    witness_text = "without a witness" if witness is None else f"with the witness {witness}"
+    witness_text = "without a witness" if witness is None else f"with the {witness_phrase(witness)}"
     text = f"The quorum mode is now {mode}, {witness_text}."
     return LogEntry(EventId.QUORUM_CHANGED, "info", text)
 
@@ -219,25 +219,25 @@ def witness_recommended(nodes: int) -> LogEntry:
 
 
 def witness_rejected(witness: str, reason: str) -> LogEntry:
-    text = f"The witness {witness} was refused: {reason}"
+    text = f"The {witness_phrase(witness)} was refused: {reason}"
     return LogEntry(EventId.WITNESS_REJECTED, "error", text)
 
 
 def witness_acquired(witness: str, node: NodeName) -> LogEntry:
-    text = f"Node {node} holds the witness {witness} and its vote."
+    text = f"Node {node} holds the {witness_phrase(witness)} and its vote."
     return LogEntry(EventId.WITNESS_ACQUIRED, "info", text, node)
 
 
 def witness_failed(witness: str, reason: str) -> LogEntry:
     text = (
-        f"The witness {witness} has no holder: {reason}. Its vote does not count until a node "
-        "holds it."
+        f"The {witness_phrase(witness)} has no holder: {reason}. Its vote does not count until a "
+        "node holds it."
     )
     return LogEntry(EventId.WITNESS_FAILED, "warning", text)
 
 
 def witness_unreachable(witness: str, node: NodeName, is_share: bool) -> LogEntry:
-    text = f"Node {node} cannot reach the witness {witness}."
+    text = f"Node {node} cannot reach the {witness_phrase(witness)}."
     return LogEntry(
         EventId.SHARE_WITNESS_UNREACHABLE if is_share else EventId.DISK_WITNESS_UNREACHABLE,
         "warning",
@@ -251,12 +251,12 @@ def share_witness_failed(witness: str) -> tuple[LogEntry, LogEntry]:
         LogEntry(
             EventId.SHARE_WITNESS_NOT_ARBITRATED,
             "critical",
-            f"No node could arbitrate for the witness {witness}.",
+            f"No node could arbitrate for the {witness_phrase(witness)}.",
         ),
         LogEntry(
             EventId.SHARE_WITNESS_FAILED,
             "error",
-            f"The witness {witness} cannot come online: check its share.",
+            f"The {witness_phrase(witness)} cannot come online: check its share.",
         ),
     )
 

@@ -5,7 +5,7 @@ from protocol.event_ids import EventId
 from protocol.names import Epoch, NodeName, VmName
 from protocol.units import plural
 
-CLEAR_REMEDY = "`node start --clear-quarantine` (Start-ClusterNode -ClearQuarantine) ends it"
+CLEAR_REMEDY = "`hvlab node start --clear-quarantine` (Start-ClusterNode -ClearQuarantine) ends it"
 
 
 def isolated(node: NodeName) -> LogEntry:

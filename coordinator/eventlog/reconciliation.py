@@ -10,8 +10,8 @@ from protocol.names import VmName, VolumeName
 from protocol.naming import escape_controls
 
 MISSING_DISK_REMEDY = (
-    "Add the volume that has the files (`csv add`), or give the VM other disks (`vm add-disk`, "
-    "`vm remove-disk`)."
+    "Add the volume that has the files (`hvlab csv add`), or give the VM other disks (`hvlab vm "
+    "add-disk`, `hvlab vm remove-disk`)."
 )
 
 
@@ -33,7 +33,9 @@ def vhd_found(path: str) -> LogEntry:
 
 
 def configuration_found(path: str) -> LogEntry:
-    return _difference(f"No VM has the configuration {path}. It is kept, and `vhd list` shows it.")
+    return _difference(
+        f"No VM has the configuration {path}. It is kept, and `hvlab vhd list` shows it."
+    )
 
 
 def vhd_gone(path: str) -> LogEntry:

@@ -38,6 +38,7 @@ from coordinator.store.rows import VIEW, AttemptRow, VmPhase, VmRow, attempt_key
 from coordinator.store.rule_rows import Reservation, Waiting
 from coordinator.txn.state import LEAP_MAX, CoreState
 from coordinator.txn.writer import PART_ROWS, InternalPlan, VmControl, WriteSet
+from protocol.advice import advise
 from protocol.names import Decision, Epoch, Incarnation, NodeName, NodeState, Outcome, VmName
 from protocol.units import format_size
 
@@ -315,7 +316,7 @@ def _start_or_wait(state: CoreState, vm: VmRow, remark: str = "") -> Placed:
     """Assign the VM to a node, make room for it, or record why it waits."""
     if leaving := min(filter(state.is_powering_off, state.cache.nodes), default=None):
         # Another node would resume it, and then lose its memory together with the quorum.
-        reason = f"node {leaving} is shutting down (`hvlab node start {leaving}` cancels that)"
+        reason = f"node {leaving} is shutting down (`{advise('node start', leaving)}` cancels that)"
         return _wait(state, vm, reason, status=None, kind=WaitKind.NORMAL)
     group = state.cache.group(vm.name)
     is_moved = group.move_to is not None and vm.reservation is not Reservation.PREEMPTED

@@ -8,6 +8,7 @@ from dataclasses import replace
 from coordinator.requests import Declined
 from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
+from protocol.advice import advise
 from protocol.error_codes import ErrorCode
 from protocol.names import NodeName, VmName
 from protocol.vm_settings.table import DEFAULT_SETTINGS, StoredSettings
@@ -64,7 +65,7 @@ def _mismatch(state: CoreState, node: NodeName, settings: StoredSettings) -> str
 
 
 def remedy(vm: VmName) -> str:
-    return f"turn it off and update its version with hvlab vm upgrade {vm}"
+    return f"turn it off and update its version with {advise('vm upgrade', vm)}"
 
 
 def check(state: CoreState, node: NodeName, vm: VmRow) -> Declined | None:

@@ -48,6 +48,7 @@ from protocol.io.local_addresses import (
     require_any_address,
 )
 from protocol.io.log_rotation import LogRotation
+from protocol.io.os_errors import in_words
 from protocol.io.peer_owner import PeerOwners
 from protocol.names import Timing
 from protocol.windows.personalities import STRICT_LOGICAL_PROCESSORS, Personality
@@ -345,7 +346,7 @@ def _instance_id(folder: Path) -> str:
             replace_file(path, uuid.uuid4().hex)
         return path.read_text(encoding="ascii").strip()
     except (OSError, UnicodeDecodeError) as exc:
-        raise Refused(f"cannot create or read {path}: {exc}") from exc
+        raise Refused(f"cannot create or read {path}: {in_words(exc)}") from exc
 
 
 def _make_state_dir(folder: Path) -> None:

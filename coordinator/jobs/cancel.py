@@ -25,7 +25,9 @@ class CancelJobPlan(Operation[CancelJob]):
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
         job = next((job for job in open_jobs(core_state) if job.id == self.body.job), None)
         if job is None:
-            message = f"There is no open job {self.body.job!r}: it may have ended. See `job list`."
+            message = (
+                f"There is no open job {self.body.job!r}: it may have ended. See `hvlab job list`."
+            )
             return Declined(ErrorCode.UNKNOWN_JOB, message)
         message = f"Job {job.id} has committed and cannot be cancelled: wait for it to finish."
         return job.cancel(core_state) or Declined(ErrorCode.JOB_COMMITTED, message)

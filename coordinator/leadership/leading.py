@@ -33,6 +33,7 @@ from coordinator.txn.context import CoreContext
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, WriteSet
 from protocol.names import NodeName, Term
+from protocol.naming import witness_phrase
 from protocol.units import plural
 
 RETRY_S = 0.2
@@ -276,6 +277,6 @@ def unavailable_message(phase: Phase, state: CoreState) -> str:
     config = count.config
     summary = f"{plural(count.votes, 'vote')} present, {config.needed} needed"
     if config.witness is not None and config.witness_votes and not count.has_witness:
-        summary += f", and none of these nodes holds the witness {config.witness.name}"
+        summary += f", and none of these nodes holds the {witness_phrase(config.witness.name)}"
     remedy = missing_voters_remedy(state, eligible_voters(state))
     return f"There is no quorum: {summary}. {remedy or 'Start a node that reaches the witness.'}"

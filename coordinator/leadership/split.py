@@ -35,8 +35,8 @@ def split_message(state: CoreState) -> str:
         return UNREACHABLE_MESSAGE
     names = ", ".join(sorted(stopped))
     return (
-        f"There is no quorum, because the cluster service is stopped on {names}: start it "
-        "(`node start`, Start-ClusterNode), or bring back the nodes that have failed."
+        f"There is no quorum, because the cluster service is stopped on {names}: start it (`hvlab "
+        "node start`, Start-ClusterNode), or bring back the nodes that have failed."
     )
 
 

@@ -137,11 +137,8 @@ class FormClusterPlan(Operation[FormCluster]):
         if refusal := state.neighbours.check_name(self.body.name):
             return refusal
         names = self.body.nodes
-        if not self.body.name or not names or len(set(map(name_key, names))) != len(names):
-            message = "A cluster needs a name and at least one node, each named once."
-            return Declined(ErrorCode.BAD_CLUSTER, message)
-        if not self.body.name.isprintable():
-            message = f"Invalid cluster name {self.body.name!r}: remove the control characters."
+        if not names or len(set(map(name_key, names))) != len(names):
+            message = "A cluster needs at least one node, each named once."
             return Declined(ErrorCode.BAD_CLUSTER, message)
         if self.body.address and (refusal := check_address(state, self.body.address)):
             return refusal

@@ -14,6 +14,7 @@ from coordinator.txn.operation import Operation
 from coordinator.txn.pending import Cause, Responses, Waiter
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import WriteSet
+from protocol.advice import advise
 from protocol.error_codes import ErrorCode
 from protocol.installation import Installation, Management
 from protocol.messages import ChangeInstallation, InstallationChanged
@@ -36,7 +37,7 @@ def ineligible_reason(
             f"{problem}, and {installation.edition.full_name()} does not offer it: use a node with "
             "Hyper-V Server, Enterprise or Datacenter."
         )
-    return f"{problem}: install it with hvlab sconfig {node}, entry 11."
+    return f"{problem}: install it with {advise('sconfig', node)}, entry 11."
 
 
 @dataclass(frozen=True, slots=True)

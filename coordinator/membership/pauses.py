@@ -21,6 +21,7 @@ from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, WriteSet
 from coordinator.vms.saving import offline_row
+from protocol.advice import advise
 from protocol.error_codes import NODE_STATE_CODES, ErrorCode
 from protocol.names import NodeName, NodeState, VmName
 
@@ -73,7 +74,7 @@ class PauseNodePlan(Operation[PauseNode]):
         if row.paused and row.draining:
             message = (
                 f"Node {self.body.node} is already paused, and is being drained: wait for that to "
-                f"end. hvlab node show {self.body.node} has the drain's status."
+                f"end. {advise('node show', self.body.node)} has the drain's status."
             )
             return Declined(ErrorCode.NODE_PAUSED, message)
         if row.paused and not self.body.drain:

@@ -17,6 +17,7 @@ from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import PART_ROWS, WriteSet
 from protocol.error_codes import ErrorCode
+from protocol.naming import witness_phrase
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,8 +65,8 @@ def check_removable(state: CoreState) -> Declined | None:
     if cache.vms:
         names = ", ".join(sorted(cache.vms))
         message = (
-            f"The cluster still has groups (5937): delete {names} first. "
-            "`vm delete --keep-disks` keeps their disks."
+            f"The cluster still has groups (5937): delete {names} first. `hvlab vm delete "
+            "--keep-disks` keeps their disks."
         )
         # In hvlab the cluster also keeps the VMs that are not clustered.
         has_groups = any(vm.clustered for vm in cache.vms.values())
@@ -73,7 +74,7 @@ def check_removable(state: CoreState) -> Declined | None:
     witness = None if cache.view is None else cache.view.view.votes.witness
     if witness is not None:
         message = (
-            f"The cluster still uses the witness {witness.name}: set the quorum mode to "
+            f"The cluster still uses the {witness_phrase(witness.name)}: set the quorum mode to "
             "NodeMajority first."
         )
         return Declined(ErrorCode.WITNESS_REMAINS, message)

@@ -26,8 +26,9 @@ from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, WriteSet
 from coordinator.vms.node_shutdown import with_stop_actions
+from protocol.advice import describe_dead_node
 from protocol.error_codes import ErrorCode
-from protocol.names import Member, NodeName
+from protocol.names import Member, NodeName, NodeState
 from protocol.windows.personalities import Feature
 
 
@@ -217,6 +218,9 @@ class StartNodePlan(Operation[StartNode]):
         if self.body.clears_quarantine and row.dropouts and not core_state.stops_its_vms(row.name):
             return WriteSet(puts=((node_key(row.name), replace(row, dropouts=()).data()),))
         if not core_state.stops_its_vms(row.name):
+            is_down = core_state.node_state(row.name) is NodeState.DOWN
+            if is_down and core_state.agents.by_node(row.name) is None:
+                return Declined(ErrorCode.NODE_DOWN, describe_dead_node(row.name))
             message = f"Node {self.body.node} is not stopped: there is nothing to start."
             return Declined(ErrorCode.NODE_NOT_STOPPED, message)
         started = replace(row, stopped=False, powering_off=None)

@@ -9,7 +9,7 @@ from coordinator.store.validation_row import ValidationSummary
 from protocol.disks import DiskId, witness_disk
 from protocol.error_codes import ErrorCode
 from protocol.names import NodeName
-from protocol.naming import spellings
+from protocol.naming import HOST_NAME_HINT, is_host_name, spellings
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,7 +24,11 @@ class Neighbours:
     """The other clusters' validations, which may cover nodes that have since become free."""
 
     def check_name(self, name: str) -> Declined | None:
-        """Decline a name that another cluster has, compared case-insensitively."""
+        """Decline a new name that is invalid, or that another cluster has in any spelling."""
+        if not is_host_name(name):
+            message = f"Invalid cluster name {name!r}: {HOST_NAME_HINT}."
+            is_valid_on_windows = name.replace("_", "").replace("-", "").isalnum()
+            return Declined(ErrorCode.BAD_CLUSTER, message, is_lab_limit=is_valid_on_windows)
         if not spellings(name, self.names):
             return None
         message = f"Cluster {name} already exists: choose another name."

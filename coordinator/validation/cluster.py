@@ -8,6 +8,7 @@ from typing import Any
 from coordinator.validation.facts import Facts
 from coordinator.validation.findings import Finding, Table, inapplicable, not_checked
 from protocol.names import QuorumMode, ResourceState
+from protocol.naming import witness_phrase
 from protocol.units import plural
 
 Data = dict[str, Any]
@@ -92,7 +93,7 @@ def quorum(facts: Facts) -> Finding:
             f"tie: {advice}."
         )
     if witness is not None and not witness["counted"]:
-        finding.warn(f"The witness {witness['name']} does not count: no node holds it.")
+        finding.warn(f"The {witness_phrase(witness['name'])} does not count: no node holds it.")
     if not finding.lines:
         finding.ok(
             f"{status['mode']} with {plural(status['votes'], 'vote')} suits this cluster. "

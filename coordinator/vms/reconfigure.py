@@ -27,6 +27,7 @@ from coordinator.vms.group_operations import MoveGroup, MoveGroupPlan
 from coordinator.vms.lifecycle import group_keys
 from coordinator.vms.live_changes import write_change
 from coordinator.vms.program_changes import ProgramChange, with_program_change
+from protocol.advice import advise
 from protocol.error_codes import ErrorCode
 from protocol.names import PAGE_BYTES, Epoch, NodeName, VmName
 from protocol.units import exact_size, format_size
@@ -67,7 +68,9 @@ class SetVmPlan(Operation[SetVm]):
         changes = dict(body.changes)
         own_version = (DEFAULT_SETTINGS.version, releases.version_of(core_state, vm.settings))
         if changes.pop("version", own_version[0]) not in own_version:
-            message = f"The version of VM {vm.name} changes only by hvlab vm upgrade {vm.name}."
+            message = (
+                f"The version of VM {vm.name} changes only by {advise('vm upgrade', vm.name)}."
+            )
             return Declined(ErrorCode.FIXED_SETTING, message)
         row = _with_changes(vm, changes)
         summary = _describe(body.changes)

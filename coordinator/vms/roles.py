@@ -47,7 +47,7 @@ class AddRole(RequestPlan):
             message = (
                 f"VM {vm.name} cannot be made highly available: "
                 f"{requirements.local_files_reason(vm)}, which other nodes cannot reach. Move its "
-                "files to a shared volume first (`vm move-storage`)."
+                "files to a shared volume first (`hvlab vm move-storage`)."
             )
             return Declined(ErrorCode.LOCAL_STORAGE, message)
         if vm.clustered:

@@ -1,5 +1,6 @@
 """The list of the names that `hvlab._shared` supplies."""
 
+from protocol.advice import advise
 from protocol.client.calls import Call
 from protocol.client.errors import (
     Failed,
@@ -72,6 +73,7 @@ __all__ = [
     "Site",
     "Transport",
     "Unreachable",
+    "advise",
     "child_environment",
     "client_command",
     "convert_image",

@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from hvlab._shared import Site
+from hvlab._shared import Site, advise
 from hvlab.errors import Failed, Refused, is_expected
 from hvlab.io.api import Api
 from hvlab.io.guest_resets import guest_resets
@@ -78,7 +78,7 @@ async def find_beginning(api: Api, baseline: Baseline) -> Beginning:
         vm["name"] for vm in await api.get("/vms") if vm["guid"] in were_ready and not vm["ready"]
     ]:
         if time.monotonic() > deadline:
-            raise Failed(f"{late[0]} was restored, but is not ready: see hvlab why {late[0]}")
+            raise Failed(f"{late[0]} was restored, but is not ready: see {advise('why', late[0])}")
         await asyncio.sleep(POLL_INTERVAL_S)
     newest = await api.get("/log", limit=1)
     return Beginning(time.time(), newest[-1]["index"] if newest else 0)

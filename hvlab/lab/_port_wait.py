@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any
 from urllib.parse import quote
 
-from hvlab._shared import PROGRAM_EXITED, EventId
+from hvlab._shared import PROGRAM_EXITED, EventId, advise
 from hvlab.errors import Failed, LabError, NotSeen, Unreachable, is_expected
 from hvlab.io.api import Api
 from hvlab.remoting import CommandResult
@@ -173,7 +173,7 @@ class PortWait:
         if self._api_failure:
             return f"the state of {name} cannot be read: {self._api_failure}"
         if self._vm["state"] != "Online":
-            return f"{name} is {self._vm['state']}: see hvlab why {name}"
+            return f"{name} is {self._vm['state']}: see {advise('why', name)}"
         if self._port in self._listening and not self._has_answered:
             return (
                 f"{name} does not answer on port {self._port}, although it last said that it "

@@ -38,6 +38,7 @@ from lab.process.interrupts import interrupt_on_termination, uninterrupted
 from lab.report.page import Table, as_rich
 from protocol.errors import ClusterError
 from protocol.io.clock import boottime
+from protocol.io.os_errors import in_words
 from protocol.units import parse_size
 
 FOR_USERS = ("guide", "failover", "drain", "storage", "interference", "policies")
@@ -216,10 +217,10 @@ def run_and_keep(name: str, measure: Callable[[], PartResult], output: Output) -
         if result.failure:
             failure = LabError(f"{name}: {result.failure}")
     except FAILURES as error:
-        failure = error if isinstance(error, LabError) else LabError(f"{name}: {error}")
-        so_far = output.results.get(name, PartResult({"not_available": str(error)}, []))
-        tables = [*so_far.tables, Table(name, ("result",), [(f"failed: {error}",)])]
-        result = dataclasses.replace(so_far, tables=tables, failure=str(error) or repr(error))
+        failure = error if isinstance(error, LabError) else LabError(f"{name}: {in_words(error)}")
+        so_far = output.results.get(name, PartResult({"not_available": in_words(error)}, []))
+        tables = [*so_far.tables, Table(name, ("result",), [(f"failed: {in_words(error)}",)])]
+        result = dataclasses.replace(so_far, tables=tables, failure=in_words(error) or repr(error))
     output.results[name] = result
     output.unfinished = ""
     check_machine()

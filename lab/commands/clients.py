@@ -34,6 +34,7 @@ from lab.net.clients.access import VmAccess, find_access, with_address
 from lab.net.fabric.switch_config import container_folder
 from lab.process.clock import to_timestamp
 from lab.process.home import LabRecord
+from protocol.advice import advise
 from protocol.units import plural
 
 if TYPE_CHECKING:
@@ -158,8 +159,8 @@ async def run_clients(
     access = await find_access(record, url, vm)
     if access.is_linux:
         raise LabError(
-            f"VM {vm!r} runs Linux, and the built-in clients check only the service workload: name "
-            f"a program, as in hvlab client {vm} -- redis-benchmark -h {{}}"
+            f"VM {vm!r} runs Linux, and the built-in clients check only the service workload: "
+            f"name a program, as in {advise('client', vm)} -- redis-benchmark -h {{}}"
         )
     api = Api(url, timeout_s=10.0)
     earlier = {row["attempt"] for row in await api.attempts(vm=vm)}
@@ -170,7 +171,7 @@ async def run_clients(
     except OSError as error:
         raise LabError(
             f"cannot connect to VM {vm!r} at {access.address} ({error.strerror or error}): check "
-            f"that it is Online with hvlab vm show {vm}"
+            f"that it is Online with {advise('vm show', vm)}"
         ) from error
     note(f"Sending requests to {vm} for {seconds:g} s. Migrate it now.")
     try:

@@ -16,6 +16,7 @@ from cli.errors import UsageError
 from cli.session import ApiUrl, Json, Lab, examples
 from lab.commands.labs import enter_lab, home, print_json
 from lab.common.errors import LabError
+from protocol.advice import advise
 from protocol.io import short_log
 
 
@@ -100,7 +101,7 @@ def console(
     record = home().lab(lab) if api is None else None
     if record is not None and not record.is_running():
         raise LabError(
-            f"lab {record.name!r} is not running: resume it with hvlab up --name {record.name}"
+            f"lab {record.name!r} is not running: resume it with {advise('up --name', record.name)}"
         )
     tokens = launch.load_tokens(record, token_file)
     # Listen and start the browser before entering a rootless lab's network namespace.

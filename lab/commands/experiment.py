@@ -13,6 +13,7 @@ from cli.io.terminal import Terminal
 from cli.session import Json, examples
 from lab.commands.lab_choice import ApiOption, FabricOption, NameOption, Rootless, choose_lab
 from lab.common.errors import LabError
+from protocol.io.os_errors import in_words
 
 
 def experiment(
@@ -62,7 +63,7 @@ def experiment(
     try:
         data, runs = runner.run_experiment(wanted, folder, progress.out, predict=predict, lab=lab)
     except OSError as error:
-        raise LabError(f"the experiment in {folder} stopped: {error}") from error
+        raise LabError(f"the experiment in {folder} stopped: {in_words(error)}") from error
     if as_json:
         print(json.dumps(data, indent=2))
     else:

@@ -24,6 +24,7 @@ from lab.faults.guest_requests import (
 from lab.net.fabric.switch_config import switch_folder
 from lab.net.vmswitch.control import forget_traffic, is_open_to_clients
 from lab.process.home import LabRecord
+from protocol.advice import advise
 from protocol.api.vms import Vm
 from protocol.vm_switch import vm_identity
 
@@ -132,7 +133,7 @@ async def _read_clocks(lab: LabRecord, vms: Sequence[Vm], revision: int) -> dict
     offsets = {}
     for name, answer in zip(names, await asyncio.gather(*waits), strict=True):
         if answer is None:
-            raise Inconclusive(f"the guest of {name} does not run: see hvlab why {name}")
+            raise Inconclusive(f"the guest of {name} does not run: see {advise('why', name)}")
         if answer.takes_requests:
             offsets[name] = answer.clock_offset
     return offsets

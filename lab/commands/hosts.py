@@ -15,6 +15,7 @@ from lab.commands import stores
 from lab.commands.labs import print_json
 from lab.commands.topologies import TopologyArgument
 from lab.common.errors import LabError
+from protocol.advice import advise
 from protocol.errors import ClusterError
 from protocol.naming import escape_controls
 
@@ -87,9 +88,8 @@ def init(
     for manifest in manifests:
         typer.echo(f"{folder / manifest.host}: {_names(manifest)}")
     typer.echo(
-        "Copy each folder to its host, and run hvlab hosts start FOLDER there. Then, here:\n"
-        f"  . {shlex.quote(str(environment))}\n"
-        f"  hvlab topology form {shlex.quote(topology)} --wait 2min"
+        "Copy each folder to its host, and run hvlab hosts start FOLDER there. Then, here:\n  . "
+        f"{shlex.quote(str(environment))}\n  {advise('topology form', topology)} --wait 2min"
     )
 
 

@@ -15,6 +15,7 @@ from lab.commands.labs import LabName, find_lab, print_json
 from lab.common.errors import LabError
 from lab.process.home import WINRM_HOST, WINRM_USER
 from lab.winrm.inventory import Connection, build_inventory
+from protocol.advice import advise
 
 
 def inventory(
@@ -45,8 +46,8 @@ def inventory(
     record = find_lab(name)
     if not record.endpoints:
         raise LabError(
-            f"lab {record.name!r} has no WinRM endpoints: add them with hvlab up --name "
-            f"{record.name} --winrm"
+            f"lab {record.name!r} has no WinRM endpoints: add them with "
+            f"{advise('up --name', record.name)} --winrm"
         )
     if https and not record.winrm_ca_path.exists():
         raise LabError(

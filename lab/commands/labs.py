@@ -30,6 +30,7 @@ from lab.process.home import FAULT_LIST, WINRM_HOST, Home, LabRecord, find_recor
 from lab.process.interrupts import cancel_on_signals
 from lab.process.procfs import boot_id
 from lab.process.wsl import is_wsl
+from protocol.advice import advise
 from protocol.client.io.http import ACCEPTS_ANY_RELEASE
 from protocol.io.log_rotation import old_log
 from protocol.io.packages import child_environment
@@ -134,8 +135,9 @@ def find_api(name: str | None) -> str:
     record = reach_lab(name)
     if not record.is_running():
         raise LabError(
-            f"lab {record.name!r} is no longer running: resume it with hvlab up --name "
-            f"{record.name}, or delete its VMs and disks with hvlab down --name {record.name}"
+            f"lab {record.name!r} is no longer running: resume it with "
+            f"{advise('up --name', record.name)}, or delete its VMs and disks with "
+            f"{advise('down --name', record.name)}"
         )
     if not record.api:
         raise LabError(f"lab {record.name!r} is still starting: try again in a moment")
@@ -431,7 +433,7 @@ def up(
         outcome = {"resumed": resumes, "kept": kept, "changes": list(map(str, changes))}
         print_json({**record.public(), "console": console_url, **outcome})
         return
-    next_command = "hvlab status" if spec.members else f"hvlab sconfig {next(iter(spec.nodes))}"
+    next_command = "hvlab status" if spec.members else advise("sconfig", next(iter(spec.nodes)))
     typer.echo(
         f"{record.name} is up: {plural(len(record.nodes), 'node')}, API at {record.api}. "
         f"{'Inspect it' if spec.members else 'Begin'} with {next_command}; "
@@ -451,8 +453,8 @@ def up(
     # It is not resumed instead: a script's next `hvlab down --yes` would delete it.
     if kept and is_default and (name is None or not resumes):
         typer.echo(
-            f"Kept, and not resumed: {', '.join(kept)}. "
-            f"Resume with hvlab up --name {kept[0] if len(kept) == 1 else 'LAB'}."
+            f"Kept, and not resumed: {', '.join(kept)}. Resume with "
+            f"{advise('up --name', kept[0] if len(kept) == 1 else 'LAB')}."
         )
 
 
@@ -521,7 +523,7 @@ def down(
         note(line)
     summary = f"Stopped: {', '.join(ended)}." if ended else "There are no labs."
     if keep and ended:
-        summary += f" Resume with hvlab up --name {ended[0] if len(ended) == 1 else 'LAB'}."
+        summary += f" Resume with {advise('up --name', ended[0] if len(ended) == 1 else 'LAB')}."
     typer.echo(summary)
 
 
@@ -666,7 +668,7 @@ def logs(
     names += [VM_SWITCH] if record.log_path(VM_SWITCH).exists() else []
     if target is not None:
         if target not in names and target in lab_names():
-            raise UsageError(f"{target} is a lab: try hvlab logs --name {target}")
+            raise UsageError(f"{target} is a lab: try {advise('logs --name', target)}")
         if target not in names:
             record.node(target)  # raises an error that lists the nodes
         names = [target]

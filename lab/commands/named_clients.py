@@ -24,6 +24,7 @@ from lab.process.home import LabRecord
 from protocol.client.io.named_clients import client_command, require_program
 from protocol.client.named_clients import ClientEntry
 from protocol.io.kernel import die_with_parent
+from protocol.io.os_errors import in_words
 from protocol.vm_switch import host_label
 
 
@@ -131,7 +132,7 @@ def _hold(lab: LabRecord, request: ClientRequest, lifeline: int, reports: int) -
             lifeline=lifeline,
         )
     except (LabError, OSError) as error:
-        report({"error": str(error)})
+        report({"error": in_words(error)})
 
 
 def run_program(entry: ClientEntry, argv: Sequence[str]) -> int:

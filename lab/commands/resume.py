@@ -61,7 +61,9 @@ from lab.topology.checks import check_machine
 from lab.topology.san import witness_lun
 from lab.topology.topology import VM_FILE_KEYS, Topology, dump_topology, parse_topology
 from lab.topology.unemulated import require_emulated
+from protocol.advice import advise
 from protocol.io.atomic_file import replace_file
+from protocol.io.os_errors import in_words
 from protocol.vm_settings.drives import is_windows_path
 
 STORAGE_WAIT_S = 10.0
@@ -218,8 +220,8 @@ def _read_topology(name: str, folder: Path) -> Topology:
         return parse_topology(path.read_text(encoding="utf-8"), str(path)).with_name(name)
     except (OSError, UnicodeDecodeError, TopologyError) as exc:
         raise LabExists(
-            f"lab {name!r} exists, but its topology cannot be read ({exc}): copy the topology "
-            f"that it was started from to {path}, or {DISCARD}"
+            f"lab {name!r} exists, but its topology cannot be read ({in_words(exc)}): copy the "
+            f"topology that it was started from to {path}, or {DISCARD}"
         ) from exc
 
 
@@ -230,12 +232,12 @@ def _find_other_start(
     if record is not None and record.fabric != fabric:
         return (
             f"lab {name!r} exists, but the fabric was {record.fabric} and is now {fabric}: choose "
-            f"another --name, or keep the lab as it is with hvlab up --name {name}"
+            f"another --name, or keep the lab as it is with {advise('up --name', name)}"
         )
     if changes and is_unfinished:
         return (
             f"the first start of lab {name!r} was interrupted: before you change its topology, "
-            f"finish that with hvlab up --name {name}, or {DISCARD}"
+            f"finish that with {advise('up --name', name)}, or {DISCARD}"
         )
     return ""
 
@@ -243,7 +245,8 @@ def _find_other_start(
 def _describe_refusal(name: str, problems: Sequence[str]) -> str:
     return (
         f"lab {name!r} exists, and cannot follow some changes, so nothing was changed. Choose "
-        f"another --name, keep the lab as it is with hvlab up --name {name}, or resolve these:"
+        f"another --name, keep the lab as it is with {advise('up --name', name)}, or resolve "
+        "these:"
     ) + "".join(f"\n  {problem}" for problem in problems)
 
 
@@ -272,8 +275,9 @@ async def _compare_running(
     lacking = await _find_lacking(record, topology, at_start)
     if reason := reason_to_stop(record, stored, topology, [change for change, _ in lacking]):
         return [
-            f"{reason}: the lab must be stopped for this. Run hvlab down --keep --name "
-            f"{record.name}, which keeps its VMs and disks, and then {AGAIN}"
+            f"{reason}: the lab must be stopped for this. Run "
+            f"{advise('down --keep --name', record.name)}, which keeps its VMs and disks, and "
+            f"then {AGAIN}"
         ]
     return []
 
@@ -295,7 +299,9 @@ async def _compare_stopped(
                 write_record(previous or record)
     problems = describe_problems((change, remedy.describe(AGAIN)) for change, remedy in lacking)
     if any(remedy.commands for _, remedy in lacking):
-        problems.append(f"those commands need the lab: first run hvlab up --name {stored.name}")
+        problems.append(
+            f"those commands need the lab: first run {advise('up --name', stored.name)}"
+        )
     return problems
 
 
@@ -337,7 +343,7 @@ async def _apply_changes(
     applied.settings["name"] = topology.name  # a lab's folder can be renamed
     provisioner = await _provisioner(topology, record, note)
     save = partial(write_applied, record.state_dir)
-    return await Applier(provisioner, applied, save, f"hvlab up --name {record.name}").apply()
+    return await Applier(provisioner, applied, save, advise("up --name", record.name)).apply()
 
 
 async def _provisioner(topology: Topology, record: LabRecord, note: Note) -> Provisioner:
@@ -380,7 +386,9 @@ async def _start_all(
             await launch.undo()
             supervisor.release_networks(home, topology.name, fabric)
         if isinstance(exc, StartFailed):
-            raise StartFailed(f"{exc} (the lab's data is kept; logs: {folder / 'logs'})") from exc
+            raise StartFailed(
+                f"{in_words(exc)} (the lab's data is kept; logs: {folder / 'logs'})"
+            ) from exc
         raise
 
 
@@ -433,7 +441,8 @@ async def _wait_for_recovery(
         for program in record.exited():
             raise StartFailed(
                 f"{program.name} exited, and the rest of lab {record.name!r} is running: see "
-                f"{record.log_path(program.name)}, then run hvlab up --name {record.name} again"
+                f"{record.log_path(program.name)}, then run {advise('up --name', record.name)} "
+                "again"
             )
         return not has_fault_in_force(record)
 

@@ -33,6 +33,8 @@ from lab.net.fabric.layout import SUPERVISED
 from lab.process.home import LabRecord, find_record
 from lab.process.procfs import is_running
 from lab.topology.san import SAN
+from protocol.advice import advise
+from protocol.io.os_errors import in_words
 from protocol.units import exact_bit_rate
 
 NO_RELAY = "Network faults need a lab that was started with hvlab up --relay or --fabric netns."
@@ -98,7 +100,7 @@ def _as_fault_error() -> Iterator[None]:
     try:
         yield
     except (LabError, OSError) as error:
-        raise FaultError(str(error)) from error
+        raise FaultError(in_words(error)) from error
 
 
 # ---- Faults on offer
@@ -208,9 +210,9 @@ def _as_shown(lab: LabRecord, fault: ListedFault) -> ActiveFault:
     target, description = _summarize(lab, fault)
     match fault.effects:
         case [Killed(program)]:  # unlike an id, a name is also valid in a saved script
-            undo = f"hvlab fault restart {program}"
+            undo = advise("fault restart", program)
         case _:
-            undo = f"hvlab fault heal --id {fault.id}"
+            undo = advise("fault heal --id", fault.id)
     changes = tuple(map(_link_change, _drawn_cuts(fault)))
     return ActiveFault(str(fault.id), target, description, (undo,), links=changes)
 

@@ -24,6 +24,7 @@ from lab.console_host.launch import load_tokens
 from lab.containers.complete_file import CONSOLE_TOKEN_FILE
 from lab.containers.compose_file import READ_ONLY_TOKEN_FILE
 from protocol.client.io.token import configured_token
+from protocol.io.os_errors import in_words
 
 BACKEND_PORTS = {9090: 19090, 3000: 13000}
 """The ports of Prometheus and Grafana, by the port that is published for each."""
@@ -88,7 +89,7 @@ class MonitoringProxy:
                     body=await response.read(),
                 )
         except (aiohttp.ClientError, TimeoutError) as error:
-            text = f"The server does not answer ({error}): see docker compose logs."
+            text = f"The server does not answer ({in_words(error)}): see docker compose logs."
             return web.Response(status=HTTPStatus.BAD_GATEWAY, text=text)
 
 

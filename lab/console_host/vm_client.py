@@ -12,6 +12,7 @@ from console.live.client_gaps import Sample
 from lab.common.errors import LabError
 from lab.net.clients.access import find_access
 from lab.process.home import LabRecord
+from protocol.io.os_errors import in_words
 from protocol.io.packages import child_environment
 
 
@@ -30,7 +31,7 @@ async def run_client(
             env=child_environment(),
         )
     except (LabError, OSError) as error:
-        raise CliError(f"the client could not start: {error}") from error
+        raise CliError(f"the client could not start: {in_words(error)}") from error
     assert process.stdout is not None
     try:
         async for line in process.stdout:

@@ -49,6 +49,7 @@ from lab.net.fabric.layout import Layout
 from lab.net.netns.naming import OPERATORS
 from lab.topology.san import SAN
 from lab.topology.topology import Topology, dump_topology, parse_topology
+from protocol.advice import advise
 from protocol.errors import Refused
 from protocol.tokens import TOKEN_FILE_VARIABLE
 
@@ -432,7 +433,7 @@ def compose_text(
     topology: Topology, source: str, console: bool = False, build_context: str | None = None
 ) -> str:
     """Return the compose file, headed by the command that regenerates it from `source`."""
-    command = f"hvlab topology compose {source}"
+    command = advise("topology compose", source)
     if build_context is not None:
         command += f" --build {build_context}"
     elif console:

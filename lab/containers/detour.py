@@ -20,6 +20,7 @@ from lab.containers.inbound_device import intercept, stop_intercepting
 from lab.net.netns import nftables, redirect
 from lab.net.relay.faults import Fault, NetworkPath, dump
 from lab.net.relay.io.frames import AT_RELAY, ETH_P_ALL, MTU, TO_RELAY, open_packet_socket
+from protocol.io.os_errors import in_words
 from protocol.io.unix_path import short_path
 
 RELAYED_MARK = 2
@@ -132,8 +133,8 @@ class Detour:
                 self._disconnect()
                 if time.monotonic() >= deadline_s:
                     raise LabError(
-                        f"the lab's relay, which applies delays, does not reply ({error}): see "
-                        "docker compose logs"
+                        "the lab's relay, which applies delays, does not reply "
+                        f"({in_words(error)}): see docker compose logs"
                     ) from error
             time.sleep(RETRY_INTERVAL_S)
 

@@ -49,6 +49,7 @@ from lab.process.spawn import first_line, kill, terminate
 from lab.topology.topology import load_topology
 from protocol.io import short_log
 from protocol.io.breakpoints import FOLDER as BREAKPOINTS
+from protocol.io.os_errors import in_words
 from protocol.io.unix_server import start_unix_server
 
 STOP_TIMEOUT_S = 8.0
@@ -167,7 +168,7 @@ class Supervisor:
             request = json.loads(await reader.readline())
             reply = {"result": await self._handle(request, writer)}
         except (LabError, OSError) as error:
-            reply = {"error": str(error)}
+            reply = {"error": in_words(error)}
         except (ValueError, KeyError, TypeError) as error:
             reply = {"error": f"invalid request: {error}"}
         writer.write(json.dumps(reply).encode() + b"\n")

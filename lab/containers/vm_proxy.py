@@ -32,6 +32,7 @@ from lab.common.polling import Poll
 from lab.containers.console_socket import BACKLOG, new_socket
 from lab.deploy.shared_folder import FOLDER
 from lab.net.clients.forwarding import Streams, forward
+from protocol.advice import advise
 from protocol.guest_ports import SERVICES, by_guest_port, client_port
 from protocol.io import short_log
 
@@ -67,7 +68,7 @@ class VmProxy:
         except OSError as error:
             problem = f"cannot reach port {port} of {self._vm}: {error.strerror or error}"
             if problem != self._logged_problem:
-                short_log.log(f"{problem}. See hvlab vm show {self._vm}.", level="warning")
+                short_log.log(f"{problem}. See {advise('vm show', self._vm)}.", level="warning")
                 self._logged_problem = problem
             raise
         self._logged_problem = ""

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 
 from lab.common.errors import LabError
 from protocol.io.atomic_file import replace_file
+from protocol.io.os_errors import in_words
 from protocol.json_text import parse_json
 
 if TYPE_CHECKING:  # slow to import, and `hvlab status` does without them
@@ -49,8 +50,8 @@ def read_applied(folder: Path) -> Applied | None:
         return None
     except (OSError, ValueError, KeyError, TypeError, AttributeError) as exc:
         raise LabError(
-            f"cannot read {folder / FILE} ({exc}): remove it to drop the topology's changes that "
-            "have not been applied yet"
+            f"cannot read {folder / FILE} ({in_words(exc)}): remove it to drop the topology's "
+            "changes that have not been applied yet"
         ) from exc
 
 

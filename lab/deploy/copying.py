@@ -18,6 +18,7 @@ from lab.net.fabric.layout import Fabric
 from lab.process.home import Home, LabRecord
 from lab.topology.topology import Topology, dump_topology
 from protocol.io.breakpoints import FOLDER as BREAKPOINTS
+from protocol.io.os_errors import in_words
 
 NOT_DATA = ("logs", "winrm", "clocks", BREAKPOINTS)
 CHUNK_BYTES = 2**20
@@ -67,7 +68,7 @@ def copy_data(original: Path, target: Path, final: Path) -> None:
             if child.is_dir() and child.name not in NOT_DATA:
                 copy(child, target / child.name)
     except OSError as exc:
-        raise LabError(f"cannot copy the lab in {original}: {exc}") from exc
+        raise LabError(f"cannot copy the lab in {original}: {in_words(exc)}") from exc
 
 
 def _copy_sparse(source: Path, destination: Path) -> None:

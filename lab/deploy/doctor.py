@@ -35,6 +35,7 @@ from linux_image.io.cache import find_image
 from linux_image.io.packages import check_requirements
 from linux_image.recipe import BuildError, ImageError
 from protocol.errors import Refused
+from protocol.io.os_errors import in_words
 from protocol.io.packages import ACCELERATOR_VARIABLE, child_environment
 from protocol.io.realtime import can_boost
 from protocol.names import VhdKind
@@ -189,7 +190,7 @@ def _try_vhdx(qemu_img: str) -> str | None:
             exported = Path(folder, "exported.vhdx")
             asyncio.run(vhdx.to_vhdx(vhd, exported, VhdKind.DYNAMIC, check_wanted=lambda: None))
     except (Refused, OSError) as error:
-        return str(error)
+        return in_words(error)
     return None
 
 

@@ -20,6 +20,7 @@ import uvloop
 
 from lab.deploy.web_requests import REFUSAL, WebRequestFilter
 from protocol.io.kernel import die_with_parent
+from protocol.io.os_errors import in_words
 from protocol.io.owner_gate import OwnerGate
 
 POLL_INTERVAL_S = 0.02
@@ -50,7 +51,7 @@ def main() -> int:
         if os.getppid() == etcd:
             uvloop.run(_serve(listeners, OwnerGate(args.trust)))
     except OSError as error:
-        sys.stderr.write(f"cannot run etcd: {error}\n")
+        sys.stderr.write(f"cannot run etcd: {in_words(error)}\n")
     finally:
         if os.getppid() == etcd:  # an unreachable member must not count as running
             os.kill(etcd, signal.SIGKILL)

@@ -14,6 +14,7 @@ from coordinator.store.io.sqlite import STORE
 from coordinator.store.io.sqlite_check import StoreInfo, check_store
 from lab.common.errors import LabError
 from lab.process.home import LabRecord, unused_name
+from protocol.advice import advise
 from protocol.errors import Refused
 
 
@@ -32,7 +33,7 @@ def restore_backup(lab: LabRecord, store_dir: Path, backup: Path, *, force: bool
             except Refused as exc:
                 raise LabError(
                     f"{path.name} is running in another cluster than that of {backup}: stop the "
-                    f"lab with hvlab down --keep --name {lab.name}, then restore again"
+                    f"lab with {advise('down --keep --name', lab.name)}, then restore again"
                 ) from exc
         restored = sqlite_backup.restore(store_dir, backup, force=force)
         try:

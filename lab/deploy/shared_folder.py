@@ -23,6 +23,7 @@ from lab.common.errors import LabError
 from lab.common.polling import Poll
 from lab.process.home import LabRecord, read_record
 from lab.process.procfs import Process, boot_id, stat
+from protocol.io.os_errors import in_words
 from protocol.io.unix_path import short_path
 
 if TYPE_CHECKING:
@@ -113,7 +114,7 @@ def _exchange(
         raise ContainerStopped(f"the container of {program} is not running") from error
     except (OSError, ValueError) as error:
         raise Inconclusive(
-            f"the container of {program} did not reply ({error}): if it is paused, run "
+            f"the container of {program} did not reply ({in_words(error)}): if it is paused, run "
             f"{compose_command(_project(), 'unpause', program)} on the host"
         ) from error
     if "error" in reply:

@@ -48,6 +48,8 @@ from lab.process.procfs import (
     send_signal,
 )
 from lab.process.spawn import kill, spawn, terminate, wait_until_ready
+from protocol.advice import advise
+from protocol.io.os_errors import in_words
 
 if TYPE_CHECKING:
     from lab.deploy.launch import Programs
@@ -95,7 +97,7 @@ async def start_lab(
                 fabric.release(home, topology.name)
             if isinstance(exc, StartFailed):
                 logs = home.failed_logs(topology.name)
-                raise StartFailed(f"{exc} (logs: {logs})") from exc
+                raise StartFailed(f"{in_words(exc)} (logs: {logs})") from exc
             raise
 
 
@@ -132,7 +134,7 @@ async def _stop_lab(record: LabRecord, timeout_s: float, *, keep: bool) -> None:
     if keep and record.fabric == COMPOSE:
         raise LabError(
             f"lab {record.name!r} runs in containers and cannot be kept: delete its VMs and disks "
-            f"with hvlab down --name {record.name}"
+            f"with {advise('down --name', record.name)}"
         )
     if record.boot_id == boot_id() and record.fabric != COMPOSE:  # the engine stops containers
         if keep:
@@ -318,7 +320,7 @@ def _current_record(record: LabRecord) -> LabRecord:
     if is_moved or has_no_relay or has_no_namespaces or not fresh.api:
         raise LabError(
             f"lab {fresh.name!r} is stopped, and its processes cannot start one by one: resume it "
-            f"with hvlab up --name {fresh.name}"
+            f"with {advise('up --name', fresh.name)}"
         )
     return update_record(fresh, adopt)
 
@@ -340,7 +342,8 @@ async def _restart(
         if shutil.which(old.argv[0]) is None:
             raise StartFailed(
                 f"cannot start {old.name}, because {old.argv[0]} has been moved or removed: run "
-                f"hvlab down --keep --name {record.name}, and then hvlab up --name {record.name}"
+                f"{advise('down --keep --name', record.name)}, and then "
+                f"{advise('up --name', record.name)}"
             )
         await kill([old.process])  # workers exit with their agent; make sure of it
         log, is_ours = record.log_path(old.name), not isinstance(old, StoreRecord)

@@ -13,6 +13,7 @@ from lab.deploy.tokens import create_secret
 from lab.process.home import WINRM_HOST, EndpointRecord, Home, LabRecord, update_record
 from lab.process.procfs import is_running
 from lab.process.spawn import SpawnedProcess, kill, spawn, terminate, wait_until_ready
+from protocol.io.os_errors import in_words
 
 PROGRAM = (sys.executable, "-m", "lab.winrm")
 READY_TIMEOUT_S = 120.0
@@ -30,7 +31,9 @@ def read_password(lab: LabRecord) -> str:
     try:
         password = path.read_text(encoding="utf-8-sig").strip()
     except (OSError, UnicodeDecodeError) as exc:
-        raise LabError(f"cannot read the WinRM password in {path} ({exc}): {remedy}") from exc
+        raise LabError(
+            f"cannot read the WinRM password in {path} ({in_words(exc)}): {remedy}"
+        ) from exc
     if not password or not password.isprintable() or ":" in password:
         raise LabError(f"the WinRM password in {path} must be one line without ':': {remedy}")
     return password

@@ -33,6 +33,7 @@ from lab.faults.wires.faults import check_has_links
 from lab.net.fabric.layout import SUPERVISED
 from lab.process.home import LabRecord, read_record
 from protocol.io.clock import boottime
+from protocol.io.os_errors import in_words
 from protocol.naming import resolve
 from protocol.units import plural
 
@@ -182,7 +183,7 @@ class ArmedFault:
             while not fault.ending.is_set():
                 await fault.cycle(self._active, self.id)
         except FAULT_ERRORS as error:
-            self.problem = f"{self} ended early: {error}"
+            self.problem = f"{self} ended early: {in_words(error)}"
 
     async def _take_evidence(self) -> None:
         for fault in self.faults:
@@ -198,7 +199,7 @@ class ArmedFault:
                 if not self.fired.is_set():
                     await self._apply(hit)
             except FAULT_ERRORS as error:
-                self.problem = f"{self} could not be applied: {error}"
+                self.problem = f"{self} could not be applied: {in_words(error)}"
                 self.fired.set()
                 return None
         reply = {"fault": " ".join((self.name, *self.victims))}
@@ -270,7 +271,7 @@ class ArmedFault:
             await self._take_evidence()
             await self.end(heals=True)
         except FAULT_ERRORS as error:
-            self.problem = f"{self} could not be healed: {error}"
+            self.problem = f"{self} could not be healed: {in_words(error)}"
 
     async def _end_on_request(self) -> None:
         """End when another process heals the fault through the list, or the lab stops."""

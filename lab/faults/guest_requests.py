@@ -12,6 +12,7 @@ from lab.common.polling import Poll
 from lab.faults.effects import ClockShift, Effect, GuestEffect, GuestFrozen, ProgramKilled
 from lab.process.home import LabRecord
 from lab.process.procfs import stat
+from protocol.advice import advise
 from protocol.io.clock import boottime
 
 GUEST_TIMEOUT_S = 45.0
@@ -113,7 +114,7 @@ async def until_applied(
             return None
     raise Inconclusive(
         f"the guest of {vm} did not answer within {timeout_s:g} s, and may still follow: see "
-        f"hvlab vm console {vm}"
+        f"{advise('vm console', vm)}"
     )
 
 

@@ -18,6 +18,7 @@ from lab.faults.guest_requests import (
 )
 from lab.faults.interface import Fault, wait_for_effect
 from lab.process.procfs import stat
+from protocol.advice import advise
 from protocol.api.vms import Vm
 from protocol.vm_switch import vm_identity
 
@@ -35,7 +36,7 @@ class GuestFault(Fault):
     """Whether the built-in guest has to carry the fault out."""
 
     instead: ClassVar[str]
-    """What to do with a synthetic VM, in which {} stands for its name."""
+    """The command that does the like to a synthetic VM."""
 
     _vm: Vm = field(init=False, repr=False)
     _is_requested: bool = field(default=False, init=False, repr=False)
@@ -55,14 +56,17 @@ class GuestFault(Fault):
         vm = self._vm
         name = vm["name"]
         if vm["guest"] != "linux":
-            raise LabError(f"{name} has a synthetic guest: {self.instead.format(name)}")
+            raise LabError(f"{name} has a synthetic guest: {self._synthetic_remedy(name)}")
         self._check_guest(vm)
         if vm["paused"]:
-            raise LabError(f"{name} is paused: run hvlab vm resume {name} first")
+            raise LabError(f"{name} is paused: run {advise('vm resume', name)} first")
         if vm["state"] != "Online":
-            raise LabError(f"{name} is {vm['state']}: run hvlab vm start {name} first")
+            raise LabError(f"{name} is {vm['state']}: run {advise('vm start', name)} first")
         if self.needs_services and current_requests(self.lab).of(self._identity).is_frozen:
             raise LabError(f"{name} is frozen: heal its fault pause-guest first")
+
+    def _synthetic_remedy(self, name: str) -> str:
+        return f"use {advise(self.instead, name)}"
 
     def _check_guest(self, vm: Vm) -> None:
         if self.needs_services and not vm["has_integration_services"]:
@@ -109,7 +113,7 @@ class PauseGuest(GuestFault):
     """SIGSTOP a guest's QEMU. Its clocks run on, so it finds that time has passed when it wakes."""
 
     needs_services = False
-    instead = "use hvlab vm pause {}"
+    instead = "vm pause"
 
     def _effect(self) -> GuestEffect:
         return GuestFrozen(self.victim, self._identity)
@@ -129,9 +133,12 @@ class PauseGuest(GuestFault):
 class ShiftClock(GuestFault):
     """Step a guest's wall clock. Healing steps it back."""
 
-    instead = "create it with --guest linux, or change its node's clock with hvlab fault fast-clock"
-
     offset_s: float = 60.0
+
+    def _synthetic_remedy(self, name: str) -> str:
+        return (
+            "create it with --guest linux, or change its node's clock with hvlab fault fast-clock"
+        )
 
     def __post_init__(self) -> None:
         if abs(self.offset_s) > SHIFT_MAX_S:
@@ -150,7 +157,7 @@ class ShiftClock(GuestFault):
 class KillProgram(GuestFault):
     """SIGKILL every process of a VM's container. Healing starts the program again."""
 
-    instead = "use hvlab fault kill-guest {}"
+    instead = "fault kill-guest"
 
     def _effect(self) -> GuestEffect:
         return ProgramKilled(self.victim, self._identity)
@@ -159,7 +166,7 @@ class KillProgram(GuestFault):
         if not vm["container_image"]:
             raise LabError(
                 f"{vm['name']} runs no program of its own: create it with --container-image, or "
-                f"kill a process with hvlab vm ssh {vm['name']} -- killall -9 NAME"
+                f"kill a process with {advise('vm ssh', vm['name'])} -- killall -9 NAME"
             )
         super()._check_guest(vm)
 

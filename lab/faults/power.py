@@ -17,6 +17,7 @@ from lab.common.polling import Poll, until
 from lab.faults.breakpoints import BOOT
 from lab.faults.fabric_ops import operations_for
 from lab.process.home import LabRecord
+from protocol.advice import advise
 from protocol.api.quorum import have_votes_settled
 from protocol.error_codes import ErrorCode
 from protocol.io.breakpoints import FOLDER, report_hit
@@ -121,7 +122,7 @@ class NodePower:
         elif self._lost_with_quorum is None and self.left_without_quorum:
             loss = (
                 f"{', '.join(self.left_without_quorum)} is lost unless {self.node} is back within "
-                f"QuorumGraceTime (hvlab power on {self.node})"
+                f"QuorumGraceTime ({advise('power on', self.node)})"
             )
         else:
             return lines
@@ -230,7 +231,9 @@ class NodePower:
             if replies:
                 break
         if replies[0].get("unanswered"):
-            raise LabError(f"{self.node} did not boot: start it with hvlab power on {self.node}")
+            raise LabError(
+                f"{self.node} did not boot: start it with {advise('power on', self.node)}"
+            )
         return replies[0]
 
     async def _cluster(self) -> Client | None:

@@ -10,6 +10,7 @@ from lab.net.fabric.client_registry import RunningClient, running_clients
 from lab.process.home import LabRecord
 from lab.topology.constants import SAN
 from lab.topology.marked_yaml import did_you_mean
+from protocol.advice import advise
 from protocol.api.vms import Vm
 from protocol.io import timeouts
 from protocol.naming import resolve
@@ -18,10 +19,10 @@ from protocol.vm_switch import vm_identity
 LOOKUP_TIMEOUT_S = 10.0
 
 VM_ALTERNATIVES = {
-    "kill": "hvlab fault kill-guest {0}, or for a container image hvlab fault kill-program {0}",
-    "pause": "hvlab vm pause {0}, or for a Linux VM hvlab fault pause-guest {0}",
+    "kill": ("fault kill-guest", "a container image", "fault kill-program"),
+    "pause": ("vm pause", "a Linux VM", "fault pause-guest"),
 }
-"""What to use on a VM, in place of these faults of a host."""
+"""What to use on a VM, in place of these faults of a host: a command, an exception and its own."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,7 +42,8 @@ async def refuse_vm(
             name = (await api_of(lab).vm(target))["name"]
     except (CliError, TimeoutError):
         return  # the caller refuses it as an unknown host
-    remedy = VM_ALTERNATIVES[fault].format(name)
+    usual, exception, special = VM_ALTERNATIVES[fault]
+    remedy = f"{advise(usual, name)}, or for {exception} {advise(special, name)}"
     raise error(f"{name} is a VM, and {fault} takes a node, a coordinator or the SAN: use {remedy}")
 
 

@@ -13,6 +13,7 @@ from pathlib import Path
 from lab.common.errors import LabError
 from lab.hosts.control import ONLY_ETCD_OPTION, READY
 from lab.hosts.supervisor import supervise
+from protocol.io.os_errors import in_words
 
 
 def main(folder: str, *arguments: str) -> int:
@@ -30,8 +31,8 @@ def main(folder: str, *arguments: str) -> int:
     try:
         asyncio.run(supervise(Path(folder), report_ready, only_etcd=ONLY_ETCD_OPTION in arguments))
     except (LabError, OSError) as exc:
-        sys.stderr.write(f"hvlab: {exc}\n")
-        report(str(exc))
+        sys.stderr.write(f"hvlab: {in_words(exc)}\n")
+        report(in_words(exc))
         return 1
     return 0
 

@@ -18,6 +18,7 @@ from lab.common.polling import Poll
 from lab.hosts import empty_member
 from lab.hosts.empty_member import Bootstrap, DataLost, Join, Wait
 from lab.hosts.manifest import CA, CERTIFICATE, ETCD_CLIENT_PORT, KEY, Program
+from protocol.advice import advise
 from protocol.errors import StoreError, StoreIndefinite
 from protocol.io import timeouts
 from protocol.io.local_addresses import (
@@ -77,8 +78,9 @@ class EtcdMember:
                 return wait
             case DataLost():
                 raise LabError(
-                    f"the etcd member {self.name} has run before, but {self.data_dir} has no data: "
-                    f"mount its disk, or, if that is lost, run hvlab hosts replace {self._folder}"
+                    f"the etcd member {self.name} has run before, but {self.data_dir} has no "
+                    "data: mount its disk, or, if that is lost, run "
+                    f"{advise('hosts replace', self._folder)}"
                 )
 
     async def until_startable(self) -> tuple[str, ...]:

@@ -22,6 +22,7 @@ from lab.common.polling import Poll, until
 from lab.hosts.manifest import CA, NODE_TOKEN, STATE, TOKEN, Manifest
 from protocol.error_codes import ErrorCode
 from protocol.io import timeouts
+from protocol.io.os_errors import in_words
 from protocol.io.text_file import read_text_file
 from protocol.io.tls import client_context
 from protocol.tokens import parse_token
@@ -36,7 +37,7 @@ RETRY_INTERVAL_S = 1.0
 
 START = "start"
 RESUME = "resume"
-NOTHING_TO_UNDO = (ErrorCode.NODE_NOT_STOPPED, ErrorCode.NODE_NOT_PAUSED)
+NOTHING_TO_UNDO = (ErrorCode.NODE_NOT_STOPPED, ErrorCode.NODE_DOWN, ErrorCode.NODE_NOT_PAUSED)
 
 Report = Callable[[str], None]
 
@@ -67,7 +68,7 @@ class NodeService:
             if self._node:
                 self._report(
                     f"{self._node} stops without having left the cluster, so guests on it and on "
-                    f"other nodes may stop: {exc}"
+                    f"other nodes may stop: {in_words(exc)}"
                 )
 
     def request_start(self) -> None:

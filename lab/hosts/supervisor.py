@@ -33,6 +33,7 @@ from protocol.io.local_addresses import (
     listening_socket,
 )
 from protocol.io.log_rotation import LogRotation
+from protocol.io.os_errors import in_words
 from protocol.io.packages import child_environment
 from protocol.naming import escape_controls
 
@@ -122,7 +123,7 @@ class Child:
                 await self._process.wait()
                 problem = self.exit_report()
             except (OSError, LabError) as exc:  # the other programs must keep running
-                problem = f"cannot start {self.program.name}: {exc}"
+                problem = f"cannot start {self.program.name}: {in_words(exc)}"
             if time.monotonic() - began > BACKOFF_MAX_S:
                 delay_s = BACKOFF_MIN_S
             _log(f"{problem}; restarting it in {delay_s:g} s")

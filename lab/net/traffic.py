@@ -13,6 +13,7 @@ from lab.process.home import Home, LabRecord
 from lab.process.namespaces import run_in_namespace
 from lab.topology.networks import CLASSES
 from lab.topology.topology import load_topology
+from protocol.io.os_errors import in_words
 
 ALL_CLASSES = "all"
 """Stands for a class where the kernel has one queue, and so cannot tell the classes apart."""
@@ -91,8 +92,8 @@ def _read_interface(namespace: str, interface: str) -> Iterator[tuple[str, Class
         queues = run_in_namespace(namespace, partial(read_queue_counters, interface))
     except (OSError, NetlinkError) as exc:
         raise LabError(
-            f"cannot read the counters of {interface} in {namespace} ({exc}): run the command as "
-            "the user who started the lab"
+            f"cannot read the counters of {interface} in {namespace} ({in_words(exc)}): run the "
+            "command as the user who started the lab"
         ) from exc
     for kind, (sent_bytes, dropped_packets) in queues.items():
         name = kind.value if len(queues) > 1 else ALL_CLASSES

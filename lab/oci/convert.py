@@ -25,6 +25,7 @@ from linux_image.io.cache import Note, print_note
 from protocol.container_image import DESCRIPTION_FILE, DISK_FILE, ContainerImage
 from protocol.io.compressed import decompressed
 from protocol.io.image_claims import CLAIMS_FOLDER
+from protocol.io.os_errors import in_words
 from protocol.io.user_cache import NoCache, cache_folder, locked
 from protocol.records import to_plain
 from protocol.units import exact_size, format_size
@@ -97,7 +98,7 @@ def _explained(path: str) -> Iterator[None]:
                 f"for three times its size in {VARIABLE}"
             ) from None
         raise BadImage(
-            f"{subject} is truncated, damaged or no tar file ({error}): {SAVE_AGAIN}"
+            f"{subject} is truncated, damaged or no tar file ({in_words(error)}): {SAVE_AGAIN}"
         ) from None
 
 

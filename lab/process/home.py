@@ -46,7 +46,9 @@ from lab.common.errors import (
     UnknownNode,
 )
 from lab.process.procfs import Process, boot_id, is_running
+from protocol.advice import advise
 from protocol.io.atomic_file import replace_file
+from protocol.io.os_errors import in_words
 from protocol.json_text import parse_json
 from protocol.naming import resolve
 from protocol.version import UNSTATED_RELEASE, VERSION
@@ -310,9 +312,9 @@ class LabRecord:
         if self.release != VERSION and self.is_running():
             raise LabOfOtherRelease(
                 f"lab {self.name!r} runs hvlab {self.release or UNSTATED_RELEASE}, but this is "
-                f"hvlab {VERSION}: stop it with hvlab down --keep --name {self.name}, and start "
-                f"it with hvlab up --name {self.name}. To keep its VMs' memory, run hvlab cluster "
-                f"stop --name {self.name} first"
+                f"hvlab {VERSION}: stop it with {advise('down --keep --name', self.name)}, and "
+                f"start it with {advise('up --name', self.name)}. To keep its VMs' memory, run "
+                f"{advise('cluster stop --name', self.name)} first"
             )
 
     def public(self) -> dict[str, Any]:
@@ -433,8 +435,9 @@ def read_record(folder: Path) -> LabRecord | None:
         return None
     except (OSError, ValueError, KeyError, TypeError, AttributeError) as exc:
         raise LabError(
-            f"cannot read {path} ({exc}): stop the lab's processes manually, then remove that file "
-            f"and run hvlab up --name {folder.name}, which keeps its VMs and disks"
+            f"cannot read {path} ({in_words(exc)}): stop the lab's processes manually, then "
+            f"remove that file and run {advise('up --name', folder.name)}, which keeps its VMs "
+            "and disks"
         ) from exc
 
 
@@ -471,8 +474,8 @@ def locked(path: Path, *, wait: bool = True) -> Iterator[bool]:
 
 def already_running(name: str) -> LabRunning:
     return LabRunning(
-        f"lab {name!r} is already running: stop it with hvlab down --keep --name {name}, which "
-        "keeps its VMs and disks, or choose another --name"
+        f"lab {name!r} is already running: stop it with {advise('down --keep --name', name)}, "
+        "which keeps its VMs and disks, or choose another --name"
     )
 
 
@@ -604,8 +607,8 @@ class Home:
                 raise already_running(name)
             if self.has_data(name):
                 raise LabExists(
-                    f"a stopped lab {name!r} exists: resume it with hvlab up --name {name}, or "
-                    f"delete its VMs and disks with hvlab down --name {name}"
+                    f"a stopped lab {name!r} exists: resume it with {advise('up --name', name)}, "
+                    f"or delete its VMs and disks with {advise('down --name', name)}"
                 )
             self.remove(name)
             self.make_private_dir(folder)

@@ -8,7 +8,7 @@ from pydantic import AfterValidator, BeforeValidator, PlainSerializer, WithJsonS
 from lab.topology.constants import CLOCK_RATES
 from lab.topology.marked_yaml import did_you_mean
 from protocol import names
-from protocol.naming import VM_NAME_HINT, is_vm_name
+from protocol.naming import HOST_NAME_HINT, VM_NAME_HINT, is_host_name, is_vm_name
 from protocol.processors import PROCESSORS
 from protocol.units import (
     DURATION_SCHEMA_PATTERN,
@@ -31,10 +31,8 @@ SWITCH_CHARS_MAX = 64
 
 def check_name(name: str) -> str:
     """Return `name` if it can be a host, interface or file name. Otherwise raise ValueError."""
-    if not re.fullmatch(r"[A-Za-z0-9]([A-Za-z0-9-]{0,30}[A-Za-z0-9])?", name):
-        raise ValueError(
-            f"invalid name {name!r}: use 1 to 32 of a-z, A-Z, 0-9 and -, with no - at either end"
-        )
+    if not is_host_name(name):
+        raise ValueError(f"invalid name {name!r}: {HOST_NAME_HINT}")
     return name
 
 

@@ -7,6 +7,7 @@ import sys
 from pathlib import Path
 
 from lab.winrm.io.reaper import start_reaper
+from protocol.io.os_errors import in_words
 
 
 def parse_args() -> argparse.Namespace:
@@ -35,7 +36,7 @@ def main() -> int:
     try:
         run(args.lab_dir, args.node, args.port, args.pwsh, args.ready_fd)
     except (LabError, OSError) as error:
-        sys.stderr.write(f"{error}\n")
+        sys.stderr.write(f"{in_words(error)}\n")
         return 1
     return 0
 

@@ -16,6 +16,7 @@ from pathlib import Path
 from linux_image import recipe
 from linux_image.io.scripts import read_scripts
 from linux_image.recipe import ImageError
+from protocol.io.os_errors import in_words
 from protocol.io.user_cache import NoCache, cache_folder, locked
 
 VARIABLE = "HVLAB_LINUX_IMAGE"
@@ -89,7 +90,7 @@ def read_image(folder: Path) -> LinuxImage | None:
     except (FileNotFoundError, NotADirectoryError):
         return None
     except (OSError, ValueError) as error:
-        raise _damaged(folder, f"{MANIFEST}: {error}") from None
+        raise _damaged(folder, f"{MANIFEST}: {in_words(error)}") from None
     try:
         for name in (KERNEL, INITRD):
             if (folder / name).stat().st_size != manifest["bytes"][name]:

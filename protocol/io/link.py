@@ -18,6 +18,7 @@ from protocol.io import timeouts
 from protocol.io.local_addresses import (
     bind_even_if_absent,
 )
+from protocol.io.os_errors import in_words
 from protocol.messages import HelloRejected, Message
 
 READ_BYTES = 16 * 1024
@@ -56,7 +57,7 @@ def translate_link_errors(peer: str) -> Iterator[None]:
     except TimeoutError as exc:
         raise PeerUnreachable(f"{peer} did not respond in time") from exc
     except (OSError, EOFError, UnicodeError) as exc:  # UnicodeError: invalid host name
-        raise PeerUnreachable(f"the link to {peer} failed: {exc}") from exc
+        raise PeerUnreachable(f"the link to {peer} failed: {in_words(exc)}") from exc
 
 
 class Link:
@@ -104,7 +105,9 @@ class Link:
         except BaseException as exc:
             self._abort()
             if isinstance(exc, ProtocolError):
-                raise PeerUnreachable(f"the handshake with {self.peer} failed: {exc}") from exc
+                raise PeerUnreachable(
+                    f"the handshake with {self.peer} failed: {in_words(exc)}"
+                ) from exc
             raise
 
     async def admit(self, auth: Authenticator) -> bool:

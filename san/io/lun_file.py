@@ -13,6 +13,7 @@ from types import TracebackType
 
 from protocol.errors import ClusterError
 from protocol.io.atomic_file import replace_file
+from protocol.io.os_errors import in_words
 from protocol.iscsi.digests import Buffer
 from san.medium import Failure, MediumFailed
 from san.reservation_record import BadRecord, ReservationRecord, read_record, write_record
@@ -183,7 +184,7 @@ class LunFile:
         try:
             os.fdatasync(self._file)
         except OSError as error:
-            self._unsynced = error.strerror or str(error)
+            self._unsynced = error.strerror or in_words(error)
             self._check_synced()
 
     def punch(self, lba: int, blocks: int) -> None:

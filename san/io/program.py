@@ -22,6 +22,7 @@ from protocol.io.local_addresses import (
     listening_socket,
     require_any_address,
 )
+from protocol.io.os_errors import in_words
 from protocol.io.owner_gate import OwnerGate, ProtocolFactory
 from protocol.io.text_file import read_text_file
 from protocol.iscsi.chap import SECRET_BYTES_MIN, Credentials
@@ -160,7 +161,9 @@ def read_chap(path: Path) -> ChapConfig:
             secret = str(fields["mutual_secret"]).encode()
             mutual = Credentials(str(fields["mutual_name"]), secret)
     except (OSError, ValueError, TypeError, KeyError) as error:
-        raise Refused(f"{path} is not a JSON object with name and secret: {error}.") from None
+        raise Refused(
+            f"{path} is not a JSON object with name and secret: {in_words(error)}."
+        ) from None
     for known in (chap, mutual):
         if known is not None and len(known.secret) < SECRET_BYTES_MIN:
             raise Refused(f"{path}: a CHAP secret must have at least {SECRET_BYTES_MIN} bytes.")

@@ -1,3 +1,5 @@
+from dataclasses import replace
+
 import pytest
 
 from coordinator.membership.forming import FormCluster, JoinNode
@@ -209,3 +211,21 @@ def test_quiet_period_after_vote_change_uses_longest_past_lease() -> None:
     assert len(world.row("view")["members"]) == 4, "a node may still live by the longer ones"
     world.after(4)
     assert len(world.row("view")["members"]) == 3
+
+
+@pytest.mark.parametrize("name", ["a/b\\c:*?", "two words", "-a", "x" * 33])
+def test_cluster_name_follows_the_rule_of_topologies(name) -> None:
+    answer = formed().ask(SetProperty("Name", name))
+
+    assert answer.code == "bad-cluster"
+    assert repr(name) in answer.message
+
+
+def test_cluster_with_an_odd_stored_name_can_be_configured_and_renamed() -> None:
+    world = formed()
+    cache = world.core.state.cache
+    cache.cluster = replace(cache.cluster, name="old_one")
+
+    assert isinstance(world.ask(SetProperty("Description", "kept")), Accepted)
+    assert world.row("cluster")["name"] == "old_one"
+    assert isinstance(world.ask(SetProperty("Name", "new-one")), Accepted)

@@ -18,6 +18,7 @@ from agent.migration.reconnect_events import Reconnect
 from protocol.auth.io.authenticator import NO_SECRET, Authenticator
 from protocol.errors import ClusterError, PeerUnreachable
 from protocol.io import timeouts
+from protocol.io.os_errors import in_words
 from protocol.messages import StreamHello
 from protocol.names import NetworkName
 
@@ -251,7 +252,7 @@ class _StreamDialer:
 
 
 def _describe_failure(network: NetworkName, error: BaseException) -> str:
-    return f"{network}: {str(error) or 'timed out'}"
+    return f"{network}: {in_words(error) or 'timed out'}"
 
 
 def _build_hello(order: Connect, stream: int, generation: Generation) -> StreamHello:

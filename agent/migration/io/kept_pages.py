@@ -8,6 +8,7 @@ from agent.memory.page_runs import Runs
 from agent.migration.stream.io.tls_asyncio import receive_into, send_all
 from protocol.errors import PeerUnreachable
 from protocol.io import timeouts
+from protocol.io.os_errors import in_words
 
 TABLE_TIMEOUT_S = 30.0
 """How long the transfer of the hashes may make no progress."""
@@ -40,7 +41,7 @@ async def receive_hashes(sock: socket.socket, vm_pages: int, runs: Runs) -> Hash
                 )
             got += count
     except (OSError, TimeoutError) as error:
-        reason = str(error) or f"nothing arrived for {TABLE_TIMEOUT_S:g} s"
+        reason = in_words(error) or f"nothing arrived for {TABLE_TIMEOUT_S:g} s"
         raise PeerUnreachable(
             f"could not read the target's cached page hashes: {reason}"
         ) from error

@@ -63,6 +63,7 @@ from protocol.auth.session import Session
 from protocol.codec import LENGTH
 from protocol.errors import ClusterError, PeerUnreachable, Refused
 from protocol.io import timeouts
+from protocol.io.os_errors import in_words
 from protocol.messages import (
     Abandoned,
     AuthHello,
@@ -200,7 +201,9 @@ class Target:
                 await self._attach_stream(sock, greeting, incoming)
                 is_attached = True
         except (ClusterError, OSError) as error:
-            self._log.info("stranger-left", peer=peer, reason=str(error) or type(error).__name__)
+            self._log.info(
+                "stranger-left", peer=peer, reason=in_words(error) or type(error).__name__
+            )
         finally:
             self._pending_handshakes -= 1
             if not is_attached:
@@ -302,7 +305,7 @@ class Target:
             await asyncio.shield(job)
             await _wait_for_worker(incoming)
         except (ClusterError, OSError) as error:
-            await handshake.send_message(sock, Abandoned(greeting.attempt, str(error)))
+            await handshake.send_message(sock, Abandoned(greeting.attempt, in_words(error)))
             raise
         await handshake.send_message(sock, StreamAccepted(greeting.attempt, greeting.stream))
         return in_use
@@ -388,7 +391,7 @@ class Target:
             self._attempts.pop(order.attempt, None)
             vm.create_task = None
             await self._vms.discard(order.vm, vm)
-            self._feed(ReserveFailed(order.attempt, str(error)))
+            self._feed(ReserveFailed(order.attempt, in_words(error)))
             return
         vm.create_task = None
         incoming.written = np.zeros(order.spec.pages, np.bool_)
@@ -403,7 +406,9 @@ class Target:
         try:
             self._storage.register(order.vm, order.next_epoch, order.spec)
         except OSError as error:
-            raise Refused(f"The configuration of {order.vm} cannot be written: {error}") from error
+            raise Refused(
+                f"The configuration of {order.vm} cannot be written: {in_words(error)}"
+            ) from error
 
     # ---- Post-copy (S8, S9, S14), verification (S9) and storage (S10)
 
@@ -470,7 +475,7 @@ class Target:
                 if not incoming.is_loaded:
                     return  # the attempt has ended, or VmFailed follows
         except (ClusterError, OSError) as error:
-            self._feed(StorageFailed(order.attempt, f"{order.vm}: {error}"))
+            self._feed(StorageFailed(order.attempt, f"{order.vm}: {in_words(error)}"))
         else:
             if not vm.is_ending:  # otherwise VmFailed follows once the memory is freed
                 self._feed(StorageReady(order.attempt))

@@ -16,6 +16,7 @@ from agent.migration.io import handshake
 from agent.migration.stream.io.tls_asyncio import read_exactly, send_all
 from protocol.errors import BadBatch, PeerUnreachable
 from protocol.io import timeouts
+from protocol.io.os_errors import in_words
 from protocol.messages import Abandoned, StreamAccepted
 
 TIMEOUT_S = 60.0
@@ -34,7 +35,7 @@ async def announce(sock: socket.socket, in_use: Runs) -> None:
                 StreamAccepted | Abandoned,  # type: ignore[arg-type]
             )
     except OSError as error:
-        reason = str(error) or f"timed out after {TIMEOUT_S:g} s"
+        reason = in_words(error) or f"timed out after {TIMEOUT_S:g} s"
         raise PeerUnreachable(f"could not tell the target the pages in use: {reason}") from error
     if isinstance(answer, Abandoned):
         raise handshake.ConnectionRejected(f"the target refused: {answer.reason}")

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 
 from agent.membership.io.heartbeat_socket import HeartbeatSockets
 from protocol.io import timeouts
+from protocol.io.os_errors import in_words
 from protocol.messages.validations import NO_RESPONSE, PathProbe, Peer
 from protocol.names import NetworkName
 
@@ -111,5 +112,5 @@ class ConnectivityProbe:
             except TimeoutError:
                 return f"{NO_RESPONSE} within {self.timeout_s:g} s"
             except (OSError, ValueError, OverflowError) as error:
-                return getattr(error, "strerror", None) or str(error)
+                return getattr(error, "strerror", None) or in_words(error)
         return ""

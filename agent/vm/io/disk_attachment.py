@@ -32,6 +32,7 @@ from agent.vm.io.storage_move import StorageMover
 from agent.vm.io.vm_disks import OpenDisks
 from agent.vm.io.worker_handle import VmWorker
 from protocol.errors import ClusterError, NotReady, Refused
+from protocol.io.os_errors import in_words
 from protocol.names import Epoch, VmDisk, VmName, VmSpec
 
 
@@ -132,7 +133,7 @@ class DiskAttachment:
             except (ClusterError, OSError) as error:
                 is_fatal = isinstance(error, FATAL_ERRORS)
                 self._feed(
-                    VmDiskLost(self._vm, str(error)) if is_fatal else self._stalled_by(error)
+                    VmDiskLost(self._vm, in_words(error)) if is_fatal else self._stalled_by(error)
                 )
                 await asyncio.sleep(RETRY_INTERVAL_S)
                 continue

@@ -40,6 +40,7 @@ from protocol.checkpoints.files import memory_folder, tree_path
 from protocol.checkpoints.tree import NO_TREE, Checkpoint
 from protocol.errors import ClusterError, Refused
 from protocol.io.export_folder import find_manifest
+from protocol.io.os_errors import in_words
 from protocol.json_text import parse_json
 from protocol.messages.disk_jobs import VhdAction
 from protocol.names import NO_VOLUME, VmDisk, VmName, VmSpec
@@ -118,7 +119,7 @@ class TransferRunner:
         try:
             await copy.run()
         except (ClusterError, OSError, ValueError) as error:  # ValueError: invalid path
-            reason = str(error)
+            reason = in_words(error)
         del self._copies[vm, transfer]
         has_tree = copy.order.is_import and copy.tree.revision
         self._feed(

@@ -36,6 +36,7 @@ from agent.vm.io.worker import EXIT_FAILED, SharedResources, Worker, WorkerConfi
 from agent.vm.qemu.io.worker import QemuWorker
 from protocol.errors import ClusterError, NotReady
 from protocol.io.kernel import pidfd_open, pidfd_send_signal
+from protocol.io.os_errors import in_words
 from protocol.names import VmSpec
 from protocol.records import from_plain, to_plain
 
@@ -320,7 +321,7 @@ def _run_worker(config: WorkerConfig, fds: list[int], agent_fd: int) -> int:
     try:
         worker = Worker(config, shared) if config.spec.guest is None else QemuWorker(config, shared)
     except (ClusterError, OSError) as error:
-        shared.control.set_reason(str(error))
+        shared.control.set_reason(in_words(error))
         return EXIT_FAILED
     return worker.run()
 

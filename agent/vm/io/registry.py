@@ -44,6 +44,7 @@ from agent.vm.spec_events import ApplySpec, SpecApplied
 from protocol.errors import ClusterError
 from protocol.io import timeouts
 from protocol.io.machine_memory import machine_memory
+from protocol.io.os_errors import in_words
 from protocol.messages.disk_io import DiskIo
 from protocol.names import Epoch, Hold, VmDisk, VmName, VmSpec
 from protocol.workload import disk_bytes, expected_memory_bytes, uses_disk
@@ -125,7 +126,7 @@ class VmManager:
         try:
             await work()
         except (ClusterError, OSError) as error:
-            failure = _failure(name, vm, str(error))
+            failure = _failure(name, vm, in_words(error))
             await self.discard(name, vm)
             self._feed(failure)
         else:
@@ -376,7 +377,7 @@ class VmManager:
             else:
                 await self._hot_plug(order.vm, vm, order.hot_plug_epoch, order.spec)
         except (ClusterError, OSError) as error:
-            reason = str(error)
+            reason = in_words(error)
         if not vm.is_ending:
             self._feed(SpecApplied(order.vm, order.revision, reason))
 
@@ -439,7 +440,7 @@ class VmManager:
         try:
             await self._run_pinned(vm, writing)
         except (ClusterError, OSError) as error:
-            self._feed(StateNotWritten(name, str(error)))
+            self._feed(StateNotWritten(name, in_words(error)))
         else:
             self._feed(StateWritten(name))
 

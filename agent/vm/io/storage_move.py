@@ -13,6 +13,7 @@ from agent.vm.io.files import VmStorage
 from agent.vm.io.vm_disks import OpenDisks
 from protocol.checkpoints.tree import NO_TREE
 from protocol.errors import ClusterError
+from protocol.io.os_errors import in_words
 from protocol.names import VmSpec
 
 OPEN_TIMEOUT_S = 30.0
@@ -78,7 +79,7 @@ class StorageMover:
         except TimeoutError:
             self._report_error(_not_opened_reason())
         except (ClusterError, OSError) as error:
-            self._report_error(str(error))
+            self._report_error(in_words(error))
         else:
             self._emit(MirrorSynced(order.vm, order.move))
 

@@ -22,7 +22,7 @@ def require_qemu_img(subject: str) -> str:
         return program
     raise Refused(
         f"{subject} is a VHDX, which needs qemu-img on the node: install the package qemu-utils, "
-        "or use a .vhd copy of the disk (`vhd convert` makes one of a disk of the lab)."
+        "or use a .vhd copy of the disk (`hvlab vhd convert` makes one of a disk of the lab)."
     )
 
 

@@ -31,6 +31,7 @@ from agent.vm.io.control_block import Command, ControlBlock, LeasePage, WorkerSt
 from agent.vm.io.fill import fill_memory
 from agent.vm.throttle import CpuThrottle, withheld_share
 from protocol.errors import ClusterError
+from protocol.io.os_errors import in_words
 from protocol.io.realtime import THIS_THREAD, unboost
 from protocol.names import Hold, VmSpec
 from protocol.traces.io.files import load_trace_for
@@ -174,7 +175,7 @@ class Worker:
             self._control.set_lost_data()
             return self._report_exit(EXIT_FAILED, str(error))
         except (ClusterError, OSError) as error:
-            return self._report_exit(EXIT_FAILED, str(error))
+            return self._report_exit(EXIT_FAILED, in_words(error))
 
     def _fill(self) -> None:
         spec = self._config.spec

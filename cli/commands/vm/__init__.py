@@ -22,6 +22,7 @@ from cli.render import tables
 from cli.results import MemoryWatch, OperationFailed, watch_memory
 from cli.session import Command, Data, NoWait, Session, examples
 from cli.waiting import wait_for_checkpoint_job, wait_for_vm
+from protocol.advice import advise
 from protocol.error_codes import ErrorCode
 from protocol.guest_ports import parse_ports
 from protocol.names import PAGE_BYTES, Fill
@@ -136,7 +137,7 @@ async def report(watch: MemoryWatch, name: str, state: str | None, done: str) ->
     files = f", with its files on {row['home']}" if row.get("home") else ""
     lines = [f"{name} {done}: {row['state']}{where}{files}."]
     if state == "Offline" and row.get("saved"):
-        lines.append(f"It keeps its saved state: hvlab vm discard-state {name} discards that.")
+        lines.append(f"It keeps its saved state: {advise('vm discard-state', name)} discards that.")
     return await watch.show(row, lambda: lines)
 
 

@@ -173,7 +173,9 @@ def _read_manifest(session: Session, folder: str) -> dict[str, Any]:
     except Refused as exc:
         raise UsageError(exc.message) from exc
     except (OSError, ValueError, KeyError, TypeError) as exc:
-        raise UsageError(f"{folder} is not an exported VM: cannot read {file} ({exc})") from exc
+        raise UsageError(
+            f"{folder} is not an exported VM: cannot read {file} ({getattr(exc, 'strerror', exc)})"
+        ) from exc
     return body
 
 

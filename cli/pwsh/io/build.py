@@ -16,6 +16,7 @@ from pathlib import Path
 from cli.pwsh.io.cache import cache_folder, locked
 from cli.pwsh.io.install import OFFLINE, REMEDY, NoPowerShell, require_pwsh
 from protocol.client.errors import CliError
+from protocol.io.os_errors import in_words
 
 PACKAGE = Path(__file__).resolve().parent.parent
 BASE, MODULES, PROGRAMS = PACKAGE / "base", PACKAGE / "modules", PACKAGE / "bin"
@@ -151,7 +152,7 @@ def _compile(pwsh: Path, assembly: Path, environ: Mapping[str, str]) -> Path:
                 errors="replace",
             )
         except OSError as exc:
-            raise NoPowerShell(f"cannot run {pwsh} ({exc}): {REMEDY}") from exc
+            raise NoPowerShell(f"cannot run {pwsh} ({in_words(exc)}): {REMEDY}") from exc
         with process:
             last_line = _follow_progress(process)
         if process.returncode != 0 or not assembly.exists():
@@ -192,4 +193,4 @@ if __name__ == "__main__":
     try:
         _build_ahead()
     except (CliError, OSError) as error:
-        sys.exit(f"hvlab: {error}")
+        sys.exit(f"hvlab: {in_words(error)}")

@@ -11,6 +11,7 @@ from pathlib import Path
 from cli.pwsh.io.cache import cache_folder, locked
 from cli.pwsh.io.download import LOGIN_VARIABLE
 from protocol.client.errors import CliError
+from protocol.io.os_errors import in_words
 
 VARIABLE = "HVLAB_PWSH"
 TESTED_VERSIONS = ("7.5", "7.6")
@@ -156,4 +157,4 @@ if __name__ == "__main__":
     try:
         print(install(Path(sys.argv[1]).absolute()) if sys.argv[1:] else require_pwsh())
     except (CliError, OSError) as error:
-        sys.exit(f"hvlab: {error}")
+        sys.exit(f"hvlab: {in_words(error)}")

@@ -13,6 +13,7 @@ from cli.pwsh.io.build import COMPILE_TIMEOUT_S, MODULES
 from cli.pwsh.io.install import NoPowerShell
 from cli.pwsh.io.launch import Launch, prepare
 from cli.pwsh.io.shell import Request
+from protocol.io.os_errors import in_words
 
 
 def try_cmdlet(environ: Mapping[str, str] = os.environ) -> str:
@@ -29,7 +30,7 @@ def try_cmdlet(environ: Mapping[str, str] = os.environ) -> str:
             launch = prepare(url, default_node="node1", drives=Path(drives), environ=environ)
             result = _run(launch, Request("script", as_json=True, text=script))
     except (OSError, subprocess.TimeoutExpired) as error:
-        raise NoPowerShell(f"a trial cmdlet did not run: {error}") from error
+        raise NoPowerShell(f"a trial cmdlet did not run: {in_words(error)}") from error
     try:
         report = json.loads(result.stdout)
     except ValueError:

@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator
 import structlog
 
 from protocol.io.log_rotation import LogRotation
+from protocol.io.os_errors import in_words
 
 CHECK_INTERVAL_S = 5.0
 
@@ -33,7 +34,7 @@ async def _rotate_periodically(rotation: LogRotation) -> None:
                 await asyncio.to_thread(rotation.rotate, path)
                 errors.pop(path.name, None)
             except OSError as exc:
-                if errors.get(path.name) != str(exc):
-                    log.warning("log-rotation-failed", file=str(path), reason=str(exc))
-                errors[path.name] = str(exc)
+                if errors.get(path.name) != in_words(exc):
+                    log.warning("log-rotation-failed", file=str(path), reason=in_words(exc))
+                errors[path.name] = in_words(exc)
         await asyncio.sleep(CHECK_INTERVAL_S)

@@ -16,6 +16,7 @@ from coordinator.store.rows import CLUSTER
 from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, WriteSet
+from protocol.advice import advise
 from protocol.disks import DiskId, DiskRole
 from protocol.error_codes import ErrorCode
 from protocol.names import NodeName, NodeState
@@ -74,7 +75,9 @@ def _not_available(state: CoreState, disk: DiskId) -> Declined:
     seen = queries.seen_by(state, disk)
     missing = sorted(a.node for a in queries.members(state) if a.node not in seen)
     if not seen:
-        message = f"No node sees a disk {disk!r}: name one that `disk list --available` shows."
+        message = (
+            f"No node sees a disk {disk!r}: name one that `hvlab disk list --available` shows."
+        )
         return Declined(ErrorCode.UNKNOWN_DISK, message)
     message = (
         f"Disk {disk} is not visible to {', '.join(missing)}: a clustered disk must be visible to "
@@ -233,11 +236,11 @@ def _moves_with_group(state: CoreState, row: DiskRow) -> Declined:
 
 def not_available_storage(row: DiskRow) -> Declined:
     remedy = (
-        f"first remove the shared volume {row.volume} (`csv remove {row.volume}`)"
+        f"first remove the shared volume {row.volume} (`{advise('csv remove', row.volume)}`)"
         if row.role is DiskRole.CSV
         else "first delete the VM that it belongs to"
         if row.role is DiskRole.VM
-        else "first choose another witness, or a mode without one (`quorum set`)"
+        else "first choose another witness, or a mode without one (`hvlab quorum set`)"
         if row.role is DiskRole.WITNESS
         else "first remove whatever uses it"
     )

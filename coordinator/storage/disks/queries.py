@@ -109,13 +109,17 @@ def new_row(state: CoreState, status: DiskStatus, role: DiskRole = DiskRole.AVAI
 
 def unknown_disk(state: CoreState, name: str) -> Declined:
     known = [row.name for row in sorted_disks(state)]
-    message = unknown_name_message("clustered disk", name, known, "name one that `disk list` shows")
+    message = unknown_name_message(
+        "clustered disk", name, known, "name one that `hvlab disk list` shows"
+    )
     return Declined(ErrorCode.UNKNOWN_DISK, message)
 
 
 def unknown_volume(state: CoreState, name: str) -> Declined:
     known = [row.volume for row in sorted_disks(state) if is_csv(row)]
-    message = unknown_name_message("shared volume", name, known, "name one that `csv show` lists")
+    message = unknown_name_message(
+        "shared volume", name, known, "name one that `hvlab csv show` lists"
+    )
     return Declined(ErrorCode.UNKNOWN_VOLUME, message)
 
 

@@ -24,9 +24,7 @@ from protocol.disks import (
 )
 from protocol.error_codes import ErrorCode
 from protocol.names import NO_VOLUME, Epoch, Witness, WitnessKind
-
-DEFAULT_WITNESS_NAME = "Witness"
-"""Name of a witness for which the operator gave none."""
+from protocol.naming import DEFAULT_WITNESS_NAME
 
 
 def is_folder(path: str) -> bool:
@@ -42,8 +40,8 @@ def resolve_witness(state: CoreState, witness: Witness) -> Witness | Declined:
     row = queries.by_name(state, name_or_id)
     if row is None and witness_disk(path) is None and name_or_id not in queries.available(state):
         message = (
-            f"There is no disk {path!r} to use as a witness: name one that `disk list` shows, or "
-            "give the full path of a folder."
+            f"There is no disk {path!r} to use as a witness: name one that `hvlab disk list` "
+            "shows, or give the full path of a folder."
         )
         return Declined(ErrorCode.UNKNOWN_DISK, message)
     disk = name_or_id if row is None else row.id

@@ -61,7 +61,7 @@ def new_disk_of_vm(state: CoreState, parent_path: str, volume: VolumeName) -> Vm
         return replace(child, volume=volume or parent.volume)
     message = (
         f"{parent.volume}/{parent.path} has no file yet, because no VM has started with it: "
-        "create the child with `vhd create --parent`, and attach that."
+        "create the child with `hvlab vhd create --parent`, and attach that."
     )
     return Declined(ErrorCode.BAD_PARENT, message, is_lab_limit=True, other_status=409)
 

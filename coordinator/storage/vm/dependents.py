@@ -135,7 +135,7 @@ def _check_no_children(
         "it first."
     )
     if any(is_on_evicted_node(state, child.disk.volume) for child in others):
-        message += " `vhd delete` also takes a detached disk on an evicted node."
+        message += " `hvlab vhd delete` also takes a detached disk on an evicted node."
     # A running child holds its parent open. Otherwise only hvlab knows of the children.
     is_open = usage.is_any_running(state, [child.vm for child in others])
     return Declined(ErrorCode.VHD_HAS_CHILDREN, message, is_lab_limit=not is_open)
@@ -165,8 +165,8 @@ def _check_no_other_checkpoints(
     if configuration and usage.vhd_at(state, disk.volume, configuration):
         message = (
             f"{_name(disk)} belongs to the checkpoints of a VM that the database lacks, so it "
-            f"cannot be {verb}: restore a backup that has the VM, copy the disk with "
-            f"`vhd convert`, or delete {disk.volume}/{configuration} first."
+            f"cannot be {verb}: restore a backup that has the VM, copy the disk with `hvlab vhd "
+            f"convert`, or delete {disk.volume}/{configuration} first."
         )
         return Declined(ErrorCode.DISK_HAS_CHECKPOINTS, message, is_lab_limit=True)
     return None
@@ -290,11 +290,11 @@ def unread_place(state: CoreState, volume: str, other_than: DiskRow | None = Non
         if owner is not None and owner.storage is not None and not owner.storage.lists_volumes:
             continue
         if queries.is_csv(row):
-            return f"{row.volume} {unread}: bring it online, or remove it (`csv remove`)"
+            return f"{row.volume} {unread}: bring it online, or remove it (`hvlab csv remove`)"
         if row.role is DiskRole.AVAILABLE and _has_volume(state, row):
             return (
-                f"The volume on {row.name} {unread}: add it (`csv add`), or remove the disk "
-                "(`disk remove`)"
+                f"The volume on {row.name} {unread}: add it (`hvlab csv add`), or remove the disk "
+                "(`hvlab disk remove`)"
             )
     for node in state.cache.nodes.values():
         if node.is_unread and node_of(volume) in (None, node.name):

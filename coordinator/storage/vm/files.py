@@ -33,7 +33,9 @@ def check_volumes(state: CoreState, vm: VmName, spec: VmSpec, start: bool) -> De
         row = queries.volume_row(state, volume)
         if row is None or not queries.takes_any_vm(row):
             known = [r.volume for r in queries.sorted_disks(state) if queries.is_csv(r)]
-            remedy = f"name one of {', '.join(known)}" if known else "add one first (`csv add`)"
+            remedy = (
+                f"name one of {', '.join(known)}" if known else "add one first (`hvlab csv add`)"
+            )
             message = f"There is no shared volume {volume!r} (5945): {remedy}."
             return Declined(ErrorCode.UNKNOWN_VOLUME, message)
     if refusal := namesakes.check_folder_free(state, vm, spec):

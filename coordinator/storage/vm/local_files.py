@@ -53,7 +53,7 @@ def parse(state: CoreState, text: str, node: NodeName | None = None) -> LocalPat
             return Declined(ErrorCode.BAD_PATH, message)
         name = node
     if (host := NodeName(resolve(name, state.cache.nodes))) not in state.cache.nodes:
-        message = unknown_name_message("node", name, state.cache.nodes, "see `node list`")
+        message = unknown_name_message("node", name, state.cache.nodes, "see `hvlab node list`")
         return Declined(ErrorCode.UNKNOWN_NODE, message, unknown_name=name)
     return _check_path(state, host, parts) or check_agent(state, host) or (host, parts)
 
@@ -79,7 +79,9 @@ def check_agent(state: CoreState, node: NodeName) -> Declined | None:
     agent = state.agents.by_node(node)
     if agent is None or agent.hello.has_local_storage:
         return None
-    message = f"There is no local drive on node {node}: use a shared volume (`vm move-storage`)."
+    message = (
+        f"There is no local drive on node {node}: use a shared volume (`hvlab vm move-storage`)."
+    )
     return Declined(ErrorCode.LOCAL_STORAGE, message, is_lab_limit=True)
 
 
@@ -166,7 +168,7 @@ def with_disks(state: CoreState, vm: VmRow, spec: VmSpec) -> VmRow | Declined:
     if local_node(spec) is None and not spec.home:
         message = (
             f"The files of VM {vm.name} are local to node {vm.owner}: add a disk on its local "
-            "storage, or move it to a shared volume first (`vm move-storage`)."
+            "storage, or move it to a shared volume first (`hvlab vm move-storage`)."
         )
     elif local_node(spec) is not None and is_available:
         message = (

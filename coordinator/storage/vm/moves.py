@@ -23,6 +23,7 @@ from coordinator.store.rows import VIEW, VmRow, vm_key
 from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, RequestPlan, WriteSet
+from protocol.advice import advise
 from protocol.error_codes import ErrorCode
 from protocol.names import (
     AttemptId,
@@ -77,7 +78,9 @@ def _with_paths(vm: VmRow, paths: DiskPaths) -> VmSpec | Declined:
         disks.append(replace(disk, path=path))
     for name, _ in paths:
         if file_key(name) in wanted:
-            message = f"VM {vm.name} has no virtual disk {name}: see `vm show`."
+            message = (
+                f"VM {vm.name} has no virtual disk {name}: see `{advise('vm show', vm.name)}`."
+            )
             return Declined(ErrorCode.BAD_PATH, message)
     return replace(vm.spec, disks=tuple(disks))
 
@@ -162,7 +165,7 @@ def begin(
     if node_of(row.volume) not in (None, node) and node == vm.owner:
         message = (
             f"VM {vm.name} runs on node {vm.owner}, and {row.volume} is on another: move both "
-            "(`migrate --storage`, or Move-VM -IncludeStorage)."
+            "(`hvlab migrate --storage`, or Move-VM -IncludeStorage)."
         )
         return Declined(ErrorCode.LOCAL_STORAGE, message)
     moving = (
@@ -190,7 +193,7 @@ def check_shared_nothing(state: CoreState) -> Declined | None:
         return None
     message = (
         "Moving a VM together with its files requires personality 2012 or later: move its files "
-        "to a shared volume first (`vm move-storage`), or export it and import it."
+        "to a shared volume first (`hvlab vm move-storage`), or export it and import it."
     )
     return Declined(ErrorCode.PERSONALITY, message)
 

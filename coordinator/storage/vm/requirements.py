@@ -18,6 +18,7 @@ from coordinator.storage.vm import dependents, group_disks
 from coordinator.store.disk_rows import DiskRow, DiskState, disk_key
 from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
+from protocol.advice import advise
 from protocol.checkpoints.files import RESCUE_REMEDY
 from protocol.disks import VolumeAccess
 from protocol.error_codes import ErrorCode
@@ -74,18 +75,18 @@ def check_may_leave(state: CoreState, vm: VmRow) -> Declined | None:
     if local_node(vm.spec) is not None:
         message = (
             f"VM {vm.name} cannot leave its node, because {local_files_reason(vm)}: move it with "
-            "its storage (`migrate --storage`, or Move-VM -IncludeStorage), or move its files to a "
-            "shared volume first (`vm move-storage`)."
+            "its storage (`hvlab migrate --storage`, or Move-VM -IncludeStorage), or move its "
+            "files to a shared volume first (`hvlab vm move-storage`)."
         )
     elif is_local(state, vm.spec):
         message = (
             f"VM {vm.name} is not on shared storage, so it is not highly available and stays on "
-            f"node {vm.owner}: move its files to a shared volume (`vm move-storage`)."
+            f"node {vm.owner}: move its files to a shared volume (`hvlab vm move-storage`)."
         )
     else:
         message = (
             f"VM {vm.name} is not a cluster group, so it stays on node {vm.owner}: make it highly "
-            "available first (`vm make-ha`)."
+            f"available first (`{advise('vm make-ha', vm.name)}`)."
         )
     return Declined(ErrorCode.NOT_HIGHLY_AVAILABLE, message)
 

@@ -101,7 +101,7 @@ def _find(
         if candidate.size_bytes
     ]
     message = unknown_name_message(
-        "virtual disk", f"{row.volume}/{path}", known, "name one that `vhd list` shows"
+        "virtual disk", f"{row.volume}/{path}", known, "name one that `hvlab vhd list` shows"
     )
     return Declined(ErrorCode.UNKNOWN_VHD, message)
 
@@ -113,7 +113,7 @@ def find_disk(
     located = _find(state, text, node)
     if isinstance(located, Declined) or located[1].size_bytes:
         return located
-    message = f"{text} is a VM's configuration: name a virtual disk that `vhd list` shows."
+    message = f"{text} is a VM's configuration: name a virtual disk that `hvlab vhd list` shows."
     return Declined(ErrorCode.BAD_PATH, message)
 
 

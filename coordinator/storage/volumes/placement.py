@@ -55,7 +55,7 @@ def _place_without_volumes(spec: VmSpec) -> VmSpec | Declined:
     if not spec.disks:
         return spec
     message = (
-        "The cluster has no shared volume for the virtual disks: add one first (`csv add`), or "
-        "create the VM on local storage (--local)."
+        "The cluster has no shared volume for the virtual disks: add one first (`hvlab csv add`), "
+        "or create the VM on local storage (--local)."
     )
     return Declined(ErrorCode.DISK_WITHOUT_VOLUME, message)

@@ -44,7 +44,9 @@ class AddSharedVolumePlan(Operation[AddSharedVolume]):
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
         if not csv_enabled(core_state.cache.cluster):
-            message = "Cluster Shared Volumes are not enabled: enable them first (`csv enable`)."
+            message = (
+                "Cluster Shared Volumes are not enabled: enable them first (`hvlab csv enable`)."
+            )
             return Declined(ErrorCode.CSV_DISABLED, message)
         row = queries.by_name(core_state, self.body.disk)
         if row is None:
@@ -119,7 +121,7 @@ def check_can_hold_volume(state: CoreState, row: DiskRow, force: bool) -> Declin
     if content in (DiskContent.FOREIGN, DiskContent.DAMAGED) and not force:
         message = (
             f"{row.name} holds {content.value} (5964), and formatting would destroy it. Pass "
-            "--force to `csv add` to format it anyway."
+            "--force to `hvlab csv add` to format it anyway."
         )
         is_damaged = content is DiskContent.DAMAGED
         return Declined(ErrorCode.DISK_NOT_BLANK, message, is_lab_limit=not is_damaged)

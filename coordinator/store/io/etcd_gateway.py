@@ -18,6 +18,7 @@ import aiohttp
 
 from coordinator.store.interface import StoreFull
 from protocol.errors import StoreError, StoreIndefinite
+from protocol.io.os_errors import in_words
 from protocol.io.tls import (
     client_context,
     explain_handshake,
@@ -335,7 +336,7 @@ class Gateway:
                 denied = self._denied(endpoint, _tls_cause(alert))
                 # The alert is of another connection, so it proves nothing about a write.
                 raise (denied if path in WITHOUT_EFFECT else StoreIndefinite(str(denied))) from exc
-            reason = str(exc) or "timed out"
+            reason = in_words(exc) or "timed out"
             raise StoreIndefinite(f"{url} did not respond: {reason}") from exc
         if response.status == 400 and content.startswith(b"CommonName of client"):
             raise self._denied(

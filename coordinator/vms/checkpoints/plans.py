@@ -221,8 +221,8 @@ class CreateCheckpointPlan(_CheckpointPlan[CreateCheckpoint]):
     def _check(self, vm: VmRow) -> Declined | None:
         if vm.settings.checkpoint_type == "Disabled":
             message = (
-                f"Checkpoints are disabled for VM {vm.name}: change its checkpoint type "
-                "(`vm set --checkpoint-type`)."
+                f"Checkpoints are disabled for VM {vm.name}: change its checkpoint type (`hvlab "
+                "vm set --checkpoint-type`)."
             )
             return Declined(ErrorCode.CHECKPOINTS_DISABLED, message)
         if len(vm.checkpoints.tree.checkpoints) >= CHECKPOINTS_MAX:

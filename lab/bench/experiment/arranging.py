@@ -13,6 +13,7 @@ from lab.bench.experiment.testbed import Testbed
 from lab.bench.experiment.undoing import afterwards
 from lab.common.polling import Poll, until
 from lab.deploy.cluster import POLL_INTERVAL_S, Data
+from protocol.advice import advise
 from protocol.io.clock import boottime
 
 SETTLE_TIMEOUT_S = 10.0
@@ -78,7 +79,9 @@ async def arranged(testbed: Testbed, case: Case) -> AsyncIterator[None]:
         await undo.enter_async_context(afterwards(testbed.abandon, remedy))
         if case.settings.action.operation == actions.DRAIN:
             resume = partial(_resume, api, place.source)
-            await undo.enter_async_context(afterwards(resume, f"run hvlab resume {place.source}"))
+            await undo.enter_async_context(
+                afterwards(resume, f"run {advise('resume', place.source)}")
+            )
         yield
 
 

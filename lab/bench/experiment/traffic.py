@@ -12,6 +12,7 @@ from lab.bench.experiment.theory import PAYLOAD_SHARE
 from lab.common.errors import LabError
 from lab.faults.wires.probing import Probe
 from protocol.io.clock import boottime
+from protocol.io.os_errors import in_words
 
 INTERVAL_S = 0.002
 BACKLOG_S = 0.05
@@ -45,7 +46,7 @@ def competing_traffic(path: Probe, rate_bytes_per_s: int) -> Iterator[list[Arriv
                     stop.set()
                 stream.result()
     except OSError as error:
-        raise LabError(f"the competing traffic failed: {error}") from error
+        raise LabError(f"the competing traffic failed: {in_words(error)}") from error
 
 
 def delivered_share(

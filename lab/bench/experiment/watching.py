@@ -19,6 +19,7 @@ from lab.verify.checker.record import Access, Line, Record
 from lab.verify.recording.background import recording_guests
 from lab.verify.recording.clients import LiveClients
 from protocol.api.attempts import Attempt
+from protocol.io.os_errors import in_words
 from protocol.workload import block_bytes, parse_workload, uses_disk
 
 MARGIN_S = 0.5
@@ -56,7 +57,7 @@ async def watching(testbed: Testbed, case: Case) -> AsyncIterator[Watch]:
         try:
             await clients.add(testbed.vms if case.settings.clients else ())
         except OSError as error:
-            raise LabError(f"The clients could not connect: {error}.") from error
+            raise LabError(f"The clients could not connect: {in_words(error)}.") from error
         await clients.wait_for_replies(START_TIMEOUT_S)
         await asyncio.sleep(MARGIN_S)
         began_at = steady_time()

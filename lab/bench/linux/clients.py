@@ -13,6 +13,7 @@ from lab.common.errors import LabError
 from lab.common.polling import until
 from protocol.guest_ports import SERVICES, client_port
 from protocol.io.clock import boottime
+from protocol.io.os_errors import in_words
 
 KEYS, VALUE_BYTES, CONNECTIONS = 20_000, 1024, 4
 PROBE_INTERVAL_S = 0.002
@@ -86,7 +87,7 @@ async def switching_processes(address: str) -> AsyncIterator[None]:
     try:
         _, writer = await asyncio.open_connection(address, client_port(SERVICES["http"]))
     except OSError as error:
-        raise GuestLost(f"the HTTP client failed: {error}") from None
+        raise GuestLost(f"the HTTP client failed: {in_words(error)}") from None
     writer.write(b"GET / HTTP/1.0\r\nUser-Agent: ")
     task = asyncio.create_task(trickle())
     try:
@@ -133,4 +134,4 @@ class GapProbe:
                     self.moments.append(boottime())
                     time.sleep(PROBE_INTERVAL_S)
         except OSError as error:
-            self._failure = str(error)
+            self._failure = in_words(error)

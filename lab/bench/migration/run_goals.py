@@ -19,6 +19,7 @@ from lab.bench.report import comparison_section
 from lab.common.errors import LabError
 from lab.report.page import Section, Table
 from protocol.io.clock import boottime
+from protocol.io.os_errors import in_words
 
 Note = Callable[[str], None]
 HEADINGS = ("goal", "limit", "measured", "samples", "verdict", "notes")
@@ -114,7 +115,7 @@ def _standalone(
         return (growth.goodput_rows if name == "large" else growth.lag_rows)(*series)
     except (LabError, OSError) as error:
         goals = PATH_GOALS.values() if name == "page-path" else STANDALONE[name]
-        return [GoalResult(goal, missing=str(error)) for goal in goals]
+        return [GoalResult(goal, missing=in_words(error)) for goal in goals]
 
 
 def path_rows(memory_bytes: int, rounds: int, note: Note) -> list[GoalResult]:

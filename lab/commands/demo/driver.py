@@ -23,6 +23,7 @@ from lab.net.clients.ssh import BOOT_TIMEOUT_S
 from protocol.api.attempts import Attempt
 from protocol.api.vms import Vm
 from protocol.io import timeouts
+from protocol.io.os_errors import in_words
 
 PollCallback = Callable[[Sequence[Attempt]], Awaitable[None]]
 
@@ -96,7 +97,9 @@ class DemoDriver(Cluster):
         try:
             clients = await asyncio.to_thread(open_tcp_clients, access.address, count, port)
         except OSError as error:
-            raise LabError(f"cannot connect to {vm} at {access.address}: {error}") from error
+            raise LabError(
+                f"cannot connect to {vm} at {access.address}: {in_words(error)}"
+            ) from error
         load = asyncio.create_task(asyncio.to_thread(run_load, clients, math.inf, stop))
         try:
             yield load

@@ -31,6 +31,7 @@ from lab.process.home import Home, LabRecord
 from lab.process.interrupts import cancel_on_signals, uninterrupted
 from lab.process.procfs import descendants, is_running
 from lab.topology.topology import Timing, Topology, builtin, load_topology
+from protocol.advice import advise
 from protocol.io.fork_server import use_fork_server
 
 TOPOLOGY_FILE = Path(__file__).with_name("topology.yaml")
@@ -104,8 +105,8 @@ async def run_on_lab(
     code = exit_code(results, count + (0 if keep else 1))
     if keep:
         report.note(
-            f"{lab.name} is still running at {lab.api}; "
-            f"delete it and its VMs with hvlab down --name {lab.name}"
+            f"{lab.name} is still running at {lab.api}; delete it and its VMs with "
+            f"{advise('down --name', lab.name)}"
         )
     report.end(code, seconds, str(lab_home.failed_logs(lab.name)) if code and not keep else "")
     return code, to_json(lab.name, results, code, seconds) | ({"console": url} if url else {})

@@ -17,6 +17,7 @@ from cli.io.runner import run
 from cli.session import Json, examples
 from lab.commands.labs import LabName, find_api, print_json, progress_printer, reach_lab
 from lab.process.home import LabRecord
+from protocol.advice import advise
 from protocol.io.text_file import read_text_file
 
 if TYPE_CHECKING:
@@ -44,7 +45,7 @@ def record(
     if as_json:
         print_json({"lab": lab.name, "file": str(file)})
     else:
-        typer.echo(f"Recorded. Check it with hvlab check {file}")
+        typer.echo(f"Recorded. Check it with {advise('check', file)}")
 
 
 async def _record(lab: LabRecord, url: str, write: "Callable[[Line], None]") -> None:

@@ -22,6 +22,7 @@ from lab.process.home import Home, LabRecord, read_record, update_record
 from lab.process.namespaces import run_in_namespace, run_in_thread
 from lab.process.spawn import kill, spawn, wait_until_ready
 from lab.topology.topology import load_topology
+from protocol.advice import advise
 from protocol.units import plural
 
 
@@ -37,7 +38,7 @@ def rewire(
     if allocation is None:
         raise LabError(
             f"lab {record.name!r} no longer has its networks: run hvlab down --keep and then "
-            f"hvlab up --name {record.name}"
+            f"{advise('up --name', record.name)}"
         )
     topology = load_topology(record.topology_path)
     net_plan = plan(topology, allocation.names, "", allocation.operators, DEFAULT_PORTS)

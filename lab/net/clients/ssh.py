@@ -16,6 +16,7 @@ from lab.net.fabric.switch_config import NAME as VM_SWITCH
 from lab.net.vmswitch.ssh_key import INSTALL_SSH, ensure_key
 from lab.process.home import LabRecord
 from lab.process.namespaces import run_in_namespace
+from protocol.advice import advise
 from protocol.api.vms import Vm
 from protocol.guest_ports import SERVICES, by_guest_port
 from protocol.io import timeouts
@@ -77,7 +78,7 @@ def check_reachable(row: Vm) -> None:
     if is_off(row):
         reason = f" ({row['reason']})" if row.get("reason") else ""
         raise LabError(
-            f"VM {name!r} is {row['state']}{reason}: start it with hvlab vm start {name}"
+            f"VM {name!r} is {row['state']}{reason}: start it with {advise('vm start', name)}"
         )
 
 
@@ -108,7 +109,7 @@ async def wait_for_ssh(
         folder, namespace, log = record, "", "docker compose logs console"
     else:
         folder, namespace = record.state_dir, (await find_access(record, url, vm, cluster)).host
-        log = f"hvlab logs {VM_SWITCH}"
+        log = advise("logs", VM_SWITCH)
     target = SshTarget(address, port, ensure_key(folder), namespace)
     loop = asyncio.get_running_loop()
     began = healthy_at = loop.time()
@@ -138,7 +139,7 @@ async def wait_for_ssh(
     reason = f": {row['reason']}" if row.get("reason") else ""
     raise LabError(
         f"VM {vm!r} ({row['state']}{reason}) did not answer ssh at {address}:{port} within "
-        f"{timeout_s:g} s: see hvlab vm console {vm} and {log}, or raise --timeout"
+        f"{timeout_s:g} s: see {advise('vm console', vm)} and {log}, or raise --timeout"
     )
 
 

@@ -16,6 +16,7 @@ from typing import Any
 from lab.common.errors import LabError
 from lab.net.fabric.cuts import Cut, VmCut
 from lab.process.home import locked
+from protocol.advice import advise
 from protocol.client.named_clients import ClientEntry
 from protocol.io.atomic_file import SHARED_MODE, replace_file
 from protocol.naming import same_name
@@ -116,5 +117,5 @@ def _choose_address(name: str, pool: Sequence[str], others: Sequence[RunningClie
 def name_in_use(name: str) -> LabError:
     return LabError(
         f"a client named {name} runs already: choose another name, or run a further program as "
-        f"that client with hvlab client {name} -- PROGRAM"
+        f"that client with {advise('client', name)} -- PROGRAM"
     )

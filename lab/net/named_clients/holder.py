@@ -23,6 +23,7 @@ from lab.net.named_clients.adapter import Adapter
 from lab.net.named_clients.plan import ClientRequest, address_pool, check_name, find_network
 from lab.process.home import LabRecord
 from lab.process.namespaces import emptied_afterwards
+from protocol.advice import advise
 from protocol.client.named_clients import ClientEntry
 from protocol.io import private_network
 from protocol.vm_switch import CLIENT_NAME_SERVER, ClientOf
@@ -88,7 +89,7 @@ def hold_client(
         except (ConnectionError, TimeoutError):
             raise NoSwitch(
                 f"client {client.name} has lost its link to the VM switch: if the lab still runs, "
-                f"see hvlab logs {NAME}"
+                f"see {advise('logs', NAME)}"
             ) from None
 
 
@@ -106,7 +107,7 @@ def _reach_switch(lab: LabRecord) -> socket.socket:
         with contextlib.suppress(FileNotFoundError, ConnectionError):
             return switch_link.connect(folder)
         time.sleep(POLL_INTERVAL_S)
-    raise NoSwitch(f"the VM switch has not started: see hvlab logs {NAME}")
+    raise NoSwitch(f"the VM switch has not started: see {advise('logs', NAME)}")
 
 
 def _enter_namespaces() -> ClientEntry:

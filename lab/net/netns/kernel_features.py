@@ -15,6 +15,7 @@ from lab.net.fabric.shaping import shape
 from lab.net.netns import nftables, provision
 from lab.process.namespaces import enter_new_namespace, run_in_thread
 from lab.topology.networks import Queue, TrafficClass
+from protocol.io.os_errors import in_words
 
 UNSUPPORTED = (errno.EOPNOTSUPP, errno.ENOENT, errno.EAFNOSUPPORT, errno.EPROTONOSUPPORT)
 
@@ -76,7 +77,7 @@ def _try(feature: Feature) -> str | None:
             number = error.errno if isinstance(error, OSError) else error.code
             if number in UNSUPPORTED:
                 return f"the kernel lacks {feature.options}, for {feature.needed_for}"
-            return f"a trial of {feature.options} failed with {error}"
+            return f"a trial of {feature.options} failed with {in_words(error)}"
         return None
 
     return run_in_thread(use_in_new_namespace)

@@ -7,6 +7,7 @@ from cli.errors import Inconclusive
 from lab.net.fabric.cuts import Cut
 from lab.net.fabric.switch_config import NAME, control_path
 from lab.net.relay.client import REPLY_TIMEOUT_S, exchange_line
+from protocol.advice import advise
 
 
 def reload_cuts(folder: Path) -> None:
@@ -45,5 +46,5 @@ def _request(folder: Path, operation: str, **arguments: object) -> bytes:
     except TimeoutError:
         raise Inconclusive(
             f"the VM switch did not reply within {REPLY_TIMEOUT_S:g} s, and may still apply the "
-            f"change: see hvlab fault list and hvlab logs {NAME}"
+            f"change: see hvlab fault list and {advise('logs', NAME)}"
         ) from None

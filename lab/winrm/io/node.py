@@ -15,6 +15,7 @@ from lab.process.home import LabRecord
 from lab.topology.topology import load_topology
 from lab.winrm import access
 from lab.winrm.faults import FaultKind, WsmanFault
+from protocol.advice import advise
 from protocol.installation import Management
 
 POLL_INTERVAL_S = 0.1
@@ -39,8 +40,8 @@ class Node:
         if Management.POWERSHELL not in (stored or self._initial_installation).managed_by:
             raise WsmanFault(
                 FaultKind.ACCESS_DENIED,
-                f"remote management with Windows PowerShell is off on {self.name}: turn it on with "
-                f"hvlab sconfig {self.name} (entry 4, then 2)",
+                f"remote management with Windows PowerShell is off on {self.name}: turn it on "
+                f"with {advise('sconfig', self.name)} (entry 4, then 2)",
             )
 
     def accepts_credssp(self) -> bool:

@@ -24,6 +24,7 @@ from lab.winrm.io.server import Server
 from lab.winrm.io.service import Service
 from lab.winrm.io.shells import Host
 from lab.winrm.requests import IDLE_TIMEOUT_S_MAX
+from protocol.advice import advise
 from protocol.io.kernel import pidfd_open
 
 SHUTDOWN_TIMEOUT_S = 0.1
@@ -45,14 +46,14 @@ def run(folder: Path, name: str, port: int, pwsh: Path, ready_fd: int | None) ->
         raise LabError(f"there is no lab in {folder}")
     agent = lab.node(name).process
     if not is_running(agent):
-        raise LabError(f"{name} is not running: start it with hvlab fault restart {name}")
+        raise LabError(f"{name} is not running: start it with {advise('fault restart', name)}")
     agent_fd = pidfd_open(agent.pid)
     try:
         listener = socket.create_server((WINRM_HOST, port))
     except OSError as exc:
         raise LabError(
             f"cannot listen on {WINRM_HOST}:{port} ({os.strerror(exc.errno or 0)}): run "
-            f"hvlab up --name {lab.name}, which moves the endpoint to a free port"
+            f"{advise('up --name', lab.name)}, which moves the endpoint to a free port"
         ) from exc
     password, node = read_password(lab), Node(lab, name)
     host = _host(lab, name, pwsh, is_strict=node.is_strict)

@@ -5,6 +5,7 @@ import json
 import subprocess
 from pathlib import Path
 
+from protocol.advice import advise
 from protocol.client.errors import Refused, is_lab_error
 from protocol.client.io.site import Site
 from protocol.io.packages import child_environment
@@ -32,4 +33,6 @@ def convert_image(path: str, site: Site) -> str:
                 return folder
             case {"error": {"code": str(code), "message": str(message)}}:
                 raise Refused(message, code)
-    raise Refused(f"hvlab image convert {path} ended with status {done.returncode}: see its output")
+    raise Refused(
+        f"{advise('image convert', path)} ended with status {done.returncode}: see its output"
+    )

@@ -28,6 +28,7 @@ from protocol.client.errors import (
 from protocol.client.io.token import configured_token
 from protocol.error_codes import ErrorCode
 from protocol.io import timeouts
+from protocol.io.os_errors import in_words
 from protocol.io.tls import CA_VARIABLE, client_context, explain_handshake, repeat_handshake
 from protocol.version import VERSION, describe_other_release
 
@@ -111,7 +112,7 @@ class Transport:
                     status = await exchange.send(method, path, params or {}, headers, content)
                     answer = await exchange.read_body()
             except (OSError, h11.RemoteProtocolError) as exc:
-                reason = str(exc) or TIMED_OUT
+                reason = in_words(exc) or TIMED_OUT
                 if method == "GET":  # a GET changes nothing
                     raise Unreachable(
                         f"lost the connection to the API at {redact(base)}: {reason}"
@@ -172,7 +173,9 @@ class Transport:
             raise TlsFailed(f"cannot connect to the API at {redact(base)}: {reason}") from exc
         except OSError as exc:
             number = exc.errno or 0  # negative for name resolution errors
-            reason = os.strerror(number) if number > 0 else exc.strerror or str(exc) or TIMED_OUT
+            reason = (
+                os.strerror(number) if number > 0 else exc.strerror or in_words(exc) or TIMED_OUT
+            )
             raise Unreachable(f"cannot reach the API at {redact(base)}: {reason}") from exc
         try:
             yield Exchange(url, reader, writer, idle_timeout_s)

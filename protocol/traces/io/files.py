@@ -8,6 +8,7 @@ from pathlib import Path
 
 from protocol.errors import Refused
 from protocol.io.compressed import DAMAGE, decompressed
+from protocol.io.os_errors import in_words
 from protocol.io.text_file import decode_text
 from protocol.json_text import parse_json
 from protocol.names import PAGE_BYTES, VmSpec
@@ -30,7 +31,7 @@ def read_text(path: Path, bytes_max: int = FILE_BYTES_MAX) -> str:
             with decompressed(file) as plain:
                 content = plain.read(bytes_max + 1)
         except DAMAGE as error:
-            raise ValueError(f"it is damaged or incomplete ({error})") from None
+            raise ValueError(f"it is damaged or incomplete ({in_words(error)})") from None
     if len(content) > bytes_max:
         raise TooLarge(f"it is too large: the limit is {exact_size(bytes_max)} of text")
     return decode_text(content)

@@ -60,6 +60,16 @@ def test_stop_and_start_are_idempotent(api: FakeApi, word: str, code: str, state
     assert call(api.url, "node", word, "node1").code == EXIT_OK
 
 
+def test_start_of_a_stopped_node_that_has_died_fails_at_once(api: FakeApi) -> None:
+    api.respond("POST /nodes/node1/start", (202, {"node": "node1"}))
+    api.respond("GET /nodes/node1", (200, node(state="Down", connected=False)))
+
+    result = call(api.url, "node", "start", "node1", "--json")
+
+    assert result.code == 1
+    assert "node-down" in result.out
+
+
 def test_pause_and_resume_send_their_requests(api: FakeApi) -> None:
     api.respond("POST /nodes/node1/pause", (202, {"node": "node1"}))
     api.respond("POST /nodes/node1/resume", (202, {"node": "node1"}))

@@ -93,3 +93,14 @@ def test_redundant_or_unknown_node_stop_and_start_are_refused() -> None:
 
     assert codes == ["node-not-stopped", "unknown-node", "unknown-node"]
     assert again.code == "node-stopped"
+
+
+def test_start_of_a_dead_node_says_that_it_is_down() -> None:
+    world = old_cluster()
+    world.die("a")
+    world.after(30)
+
+    answer = world.ask(StartNode(A))
+
+    assert answer.code == "node-down"
+    assert "hvlab fault restart a" in answer.message

@@ -30,6 +30,7 @@ from agent.migration.stream.io.pages import allocate_buffer, gather
 from agent.migration.stream.token_bucket import TokenBucket, batch_pages
 from protocol.errors import BadBatch, ClusterError
 from protocol.framing import FrameReader
+from protocol.io.os_errors import in_words
 from protocol.messages import (
     Abandoned,
     Message,
@@ -159,7 +160,7 @@ class PageServer:
                     raise TimeoutError(f"the target did not answer for {PEER_TIMEOUT_S} s")
                 self._send_next(sock)
         except (OSError, ClusterError) as error:
-            description = f"the post-copy connection broke: {error}."
+            description = f"the post-copy connection broke: {in_words(error)}."
             return self._read_final_message(sock, reader) or (CloseReason.BROKEN, description)
         return CloseReason.OVER, "the source ended the transfer."
 

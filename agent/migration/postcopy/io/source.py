@@ -34,6 +34,7 @@ from agent.vm.io.instance import VmInstance
 from protocol.auth.io.authenticator import NO_SECRET, Authenticator
 from protocol.errors import ClusterError, PeerUnreachable
 from protocol.io import timeouts
+from protocol.io.os_errors import in_words
 from protocol.io.threads import WorkThread
 from protocol.messages import PostcopyHello
 from protocol.names import NetworkName, Verify
@@ -151,7 +152,7 @@ class PostcopySource:
         try:
             await self._serve_connections()
         except Exception as error:
-            self._sock, self._last_error = None, str(error)
+            self._sock, self._last_error = None, in_words(error)
             self._emit_state()
             raise
 
@@ -210,7 +211,7 @@ class PostcopySource:
             except handshake.UnknownAttempt:
                 raise
             except (ClusterError, TimeoutError) as error:
-                failures.append(f"{network}: {str(error) or 'timed out'}")
+                failures.append(f"{network}: {in_words(error) or 'timed out'}")
         raise PeerUnreachable("; ".join(failures) or "no network to try")
 
     async def _connect_on(self, network: NetworkName, address: str) -> socket.socket:

@@ -38,6 +38,7 @@ from agent.migration.stream.io.pages import allocate_buffer
 from agent.vm.io.instance import VmInstance
 from protocol.codec import encode_frame
 from protocol.errors import BadBatch, ClusterError
+from protocol.io.os_errors import in_words
 from protocol.messages import Abandoned, Message, PageRequest, PagesComplete
 from protocol.names import PAGE_BYTES, AttemptId
 from protocol.units import plural
@@ -149,7 +150,7 @@ class PostcopyTarget:
             try:
                 await asyncio.shield(job)
             except OSError as error:
-                self._error = str(error)
+                self._error = in_words(error)
             finally:
                 self._pending_discards -= 1
 
@@ -300,7 +301,7 @@ class PostcopyTarget:
             while not self._is_complete:
                 self._receive_batch(sock, header, listed, staging)
         except (OSError, ClusterError) as error:
-            reason = f"the post-copy connection broke: {error}."
+            reason = f"the post-copy connection broke: {in_words(error)}."
         with self._lock, sock:
             if self._sock is not sock:
                 return  # replaced by a newer connection

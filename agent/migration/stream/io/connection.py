@@ -19,6 +19,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from protocol.errors import ClusterError, PeerUnreachable
+from protocol.io.os_errors import in_words
 
 VECTORS_MAX = 1024
 """Maximum number of buffers per system call (IOV_MAX)."""
@@ -166,7 +167,7 @@ class Stream:
         if isinstance(error, BlockingIOError):
             timeout_s = self.progress_timeout_s
             return PeerUnreachable(f"a page stream made no progress for {timeout_s:g} s")
-        return PeerUnreachable(f"a page stream broke: {error}")
+        return PeerUnreachable(f"a page stream broke: {in_words(error)}")
 
 
 def advance_vectors(vectors: Vectors, moved_bytes: int) -> Vectors:

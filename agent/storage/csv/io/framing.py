@@ -19,6 +19,7 @@ from protocol.auth.secret import TAG_BYTES
 from protocol.auth.session import Session
 from protocol.codec import FRAME_BYTES_MAX, LENGTH, decode, encode_frame
 from protocol.errors import FrameTooBig, PeerUnreachable, ProtocolError, UnknownMessage
+from protocol.io.os_errors import in_words
 from protocol.messages import AuthHello, AuthRefused, FileRead, Message, VolumeMessage, WriteFile
 from protocol.messages.volumes import PAYLOAD_BYTES_MAX
 
@@ -112,7 +113,9 @@ class FrameProtocol(asyncio.BufferedProtocol):
         self._transport, self._is_lost = None, True
         self._can_write.set()
         self._changed.set()
-        self._on_lost(self._abort_reason or (str(exc) if exc else "the peer closed the connection"))
+        self._on_lost(
+            self._abort_reason or (in_words(exc) if exc else "the peer closed the connection")
+        )
 
     def pause_writing(self) -> None:
         self._can_write.clear()

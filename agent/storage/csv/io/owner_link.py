@@ -19,6 +19,7 @@ from protocol.auth.io.authenticator import NO_SECRET, Authenticator, NotAuthenti
 from protocol.disks import DiskId
 from protocol.errors import BadFrame, PeerUnreachable, ProtocolError
 from protocol.io import timeouts
+from protocol.io.os_errors import in_words
 from protocol.messages import VolumeAnswer, VolumeMessage, VolumeRequest
 from protocol.names import ClusterId, Incarnation
 
@@ -116,7 +117,7 @@ class RemoteLink:
             async with timeouts.timeout(ATTACH_TIMEOUT_S) as timeout:
                 connection = await self._attach(address, self._hello, timeout)
         except (OSError, PeerUnreachable, ProtocolError) as error:  # OSError: also timeouts
-            self._reason = f"{host}:{port}: {str(error) or 'timed out'}"
+            self._reason = f"{host}:{port}: {in_words(error) or 'timed out'}"
             if isinstance(error, _AttachRefused):
                 raise
             raise PeerUnreachable(self._reason) from error

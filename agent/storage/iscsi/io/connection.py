@@ -19,6 +19,7 @@ from agent.storage.iscsi.initiator import Session
 from agent.storage.iscsi.login import Identity
 from agent.storage.iscsi.session_states import Phase, SessionTimeouts
 from agent.storage.iscsi.tasks import Task
+from protocol.io.os_errors import in_words
 from protocol.io.timeouts import timeout
 from protocol.iscsi.errors import IscsiError
 from protocol.iscsi.parser import PduParser
@@ -154,7 +155,7 @@ class Connection(asyncio.BufferedProtocol):
         return False
 
     def connection_lost(self, error: Exception | None) -> None:
-        self.session.end(f"connection lost: {error}" if error else "connection lost")
+        self.session.end(f"connection lost: {in_words(error)}" if error else "connection lost")
         self._process_output()
         if not self._closed.done():
             self._closed.set_result(None)
@@ -276,7 +277,7 @@ async def connect(
                 local_addr=local,
             )
     except (OSError, TimeoutError) as error:
-        reason = str(error) or f"no response within {connect_timeout_s:g} s"
+        reason = in_words(error) or f"no response within {connect_timeout_s:g} s"
         raise SessionBroken(f"{portal.host}:{portal.port}: {reason}") from None
     try:
         await connection.wait_ready()

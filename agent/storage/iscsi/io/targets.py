@@ -90,7 +90,7 @@ class IscsiLuns:
 
     @property
     def down_reason(self) -> str:
-        return "; ".join(self.paths.reasons.values())
+        return "; ".join(dict.fromkeys(self.paths.reasons.values()))
 
     def watch(self, on_change: ChangeCallback, on_conflict: ConflictCallback) -> None:
         self._on_change, self._on_conflict = on_change, on_conflict

@@ -22,6 +22,7 @@ from protocol.checkpoints.files import RESCUE_REMEDY, format_tree, memory_folder
 from protocol.checkpoints.jobs import CANCELLED, FIRST_ATTEMPT, PREPARATION, JobKind
 from protocol.checkpoints.tree import Layer, Tree, layer_name
 from protocol.errors import ClusterError, Refused
+from protocol.io.os_errors import in_words
 from protocol.messages.checkpoints import RunCheckpointJob
 from protocol.names import VhdKind
 from protocol.own_files import RESERVATION_FILE
@@ -85,7 +86,7 @@ class CheckpointJob:
         except DAMAGE as error:
             reason = with_remedy(error)
         except ERRORS as error:
-            reason = str(error)
+            reason = in_words(error)
         if self._tree is None:  # a write of the tree may have failed after the job's commit
             with contextlib.suppress(*ERRORS):
                 await self._read()

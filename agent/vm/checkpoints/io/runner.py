@@ -30,6 +30,7 @@ from agent.vm.io.saved_memory import PausedVm, write_memory
 from protocol.checkpoints.jobs import FIRST_ATTEMPT, JobKind
 from protocol.checkpoints.tree import Tree
 from protocol.errors import Refused
+from protocol.io.os_errors import in_words
 from protocol.messages.checkpoints import RunCheckpointJob
 from protocol.names import VmName
 
@@ -79,7 +80,9 @@ class CheckpointRunner:
             result = await self._change(order, vm)
         except ERRORS as error:
             is_unchanged = order.attempt <= FIRST_ATTEMPT
-            result = CheckpointsChanged(order.vm, order.tree, str(error), is_unchanged=is_unchanged)
+            result = CheckpointsChanged(
+                order.vm, order.tree, in_words(error), is_unchanged=is_unchanged
+            )
         del self._unwanted[order.vm]
         self._cancelled.discard(order.vm)
         self._feed(result)
@@ -127,7 +130,7 @@ class CheckpointRunner:
         try:
             await copy.run()
         except (*ERRORS, ValueError) as error:  # ValueError: an invalid path
-            return str(error)
+            return in_words(error)
         return ""
 
     def _guest(self, order: RunCheckpointJob, vm: VmInstance | None) -> Guest:

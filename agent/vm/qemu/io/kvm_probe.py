@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from agent.vm.qemu.command_line import cpu_model
 from agent.vm.qemu.io.probe import PROGRAM, find_qemu
+from protocol.io.os_errors import in_words
 from protocol.processors import Processor
 
 KVM_DEVICE = Path("/dev/kvm")
@@ -55,7 +56,7 @@ def probe_kvm(
         )
     except (OSError, subprocess.TimeoutExpired) as error:
         return KvmProblem(
-            f"QEMU does not run under KVM ({error})", f"reinstall QEMU, {_OR_EMULATE}"
+            f"QEMU does not run under KVM ({in_words(error)})", f"reinstall QEMU, {_OR_EMULATE}"
         )
     if not ended.returncode:
         return None

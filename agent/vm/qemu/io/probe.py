@@ -16,6 +16,7 @@ from agent.memory.io.compare_tracker import COMPARE
 from agent.memory.io.dirty_tracker import KERNEL
 from agent.vm.qemu.io.inject import WrapperError, is_script, spawn_tracked
 from agent.vm.qemu.machine_types import types_in_listing, types_in_program
+from protocol.io.os_errors import in_words
 from protocol.names import LinuxTracking
 
 PROGRAM = "qemu-system-x86_64"
@@ -92,7 +93,7 @@ def probe_support(tracker: str, architecture: str = platform.machine()) -> Linux
     try:
         types = list_machine_types(program)
     except (OSError, subprocess.TimeoutExpired) as error:
-        return LinuxSupport(f"{program} does not run ({error}): reinstall QEMU")
+        return LinuxSupport(f"{program} does not run ({in_words(error)}): reinstall QEMU")
     if not types:
         return LinuxSupport(f"{program} has no usable machine type: install QEMU 7.2 or later")
     if problem := _probe_wrapper(program):

@@ -14,6 +14,7 @@ from agent.vm.io.local_folder import LocalDisk
 from agent.vm.io.worker import WorkerConfig
 from agent.vm.io.worker_handle import VmWorker
 from protocol.errors import ClusterError, Refused
+from protocol.io.os_errors import in_words
 from protocol.names import Epoch, Fill, Hold, LinuxGuest, VmSpec
 from protocol.workload import LINUX_BYTES_MIN, LINUX_WORKLOAD
 
@@ -33,7 +34,7 @@ def try_qemu(tracker: str = KERNEL) -> str | None:
         except TimeoutError:
             return f"QEMU did not answer within {_TIMEOUT_S:g} s"
         except (ClusterError, OSError) as error:
-            return str(error).rstrip(".")
+            return in_words(error).rstrip(".")
     return None
 
 

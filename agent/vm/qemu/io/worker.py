@@ -48,6 +48,7 @@ from agent.vm.throttle import CpuThrottle, withheld_share
 from linux_image.runtime import EXIT_RECORD, read_exit
 from protocol.errors import ClusterError, Refused
 from protocol.io.clock import WallClockWatch
+from protocol.io.os_errors import in_words
 from protocol.io.realtime import THIS_THREAD, BoostPriority, boost, unboost
 from protocol.names import PAGE_BYTES, POWERED_OFF, Hold
 
@@ -159,7 +160,7 @@ class QemuWorker:
                 ending = f"The device state did not load. {ending}"
             return self._report_exit(EXIT_FAILED, ending)
         except (ClusterError, OSError) as error:
-            return self._report_exit(EXIT_FAILED, str(error))
+            return self._report_exit(EXIT_FAILED, in_words(error))
         finally:
             self._qemu.kill()
 

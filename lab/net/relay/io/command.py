@@ -12,6 +12,7 @@ from lab.net.fabric.layout import VmNetwork
 from lab.net.relay import plan
 from lab.net.relay.io.program import run
 from lab.topology.topology import Topology, load_topology
+from protocol.io.os_errors import in_words
 
 
 def parse_args() -> argparse.Namespace:
@@ -61,7 +62,7 @@ def main() -> int:
         vms = [VmNetwork(**json.loads(text)) for text in args.vms]
         run(read_files, vms, args.socket, args.ready_fd)
     except (LabError, OSError, ValueError, KeyError, TypeError) as error:
-        sys.stderr.write(f"relay: {error}\n")
+        sys.stderr.write(f"relay: {in_words(error)}\n")
         return 1
     return 0
 

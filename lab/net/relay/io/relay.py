@@ -24,6 +24,7 @@ from lab.net.relay.io.switch import Switch
 from lab.net.relay.io.vm_ports import VmPorts
 from lab.net.relay.network import NetworkModel
 from lab.net.relay.plan import Listener
+from protocol.io.os_errors import in_words
 from protocol.io.owner_gate import OwnerGate
 from protocol.io.unix_path import short_path
 from protocol.io.unix_server import start_unix_server
@@ -102,7 +103,7 @@ class Relay:
             self.switch.deliver_due()
             await self._listen(listeners or ())
         except (LabError, OSError, ValueError) as exc:
-            return {"error": f"cannot follow the topology: {exc}"}
+            return {"error": f"cannot follow the topology: {in_words(exc)}"}
         return {}
 
     async def close(self) -> None:

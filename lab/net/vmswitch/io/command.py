@@ -11,6 +11,7 @@ import sys
 from pathlib import Path
 
 from lab.net.fabric.switch_config import NAME, write_process
+from protocol.io.os_errors import in_words
 
 
 def main() -> int:
@@ -34,7 +35,7 @@ def main() -> int:
     except BlockingIOError:
         return 0
     except OSError as error:
-        sys.stderr.write(f"{NAME}: {error}\n")
+        sys.stderr.write(f"{NAME}: {in_words(error)}\n")
         return 1
     if os.fork():
         return 0

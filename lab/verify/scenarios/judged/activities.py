@@ -35,6 +35,7 @@ from lab.verify.scenarios.live_commands import (
 from lab.verify.scenarios.translation import command_for
 from protocol.client.io.batch import BATCH, Command, in_thread
 from protocol.error_codes import ErrorCode
+from protocol.io.os_errors import in_words
 from protocol.io.packages import child_environment
 
 OUTPUT_CHARS_MAX = 500
@@ -156,8 +157,8 @@ class Activities:
                 self._note_victims(held, fault)
                 await fault.verify()
         except FAULT_ERRORS as error:
-            self.ineffective[held.number] = str(error)
-            self._note(f"         {command.name} does not count: {error}")
+            self.ineffective[held.number] = in_words(error)
+            self._note(f"         {command.name} does not count: {in_words(error)}")
             if held.armed and held.armed.faults:  # a part of it may have been applied
                 self._set_reach(held.activity, command, held.armed.victims)
         finally:

@@ -38,6 +38,7 @@ from lab.verify.scenarios.live_commands import (
 from lab.verify.scenarios.metrics import PLANNED_CAUSES
 from lab.verify.scenarios.script import Script
 from protocol.error_codes import ErrorCode
+from protocol.io.os_errors import in_words
 
 COMMAND_TIMEOUT_S = 180.0
 RECOVERY_TIMEOUT_S = 90.0
@@ -269,7 +270,7 @@ class JudgedRun:
             await self._clients.add(self._services)
             await self._clients.wait_for_replies(REPLY_TIMEOUT_S)
         except (LabError, OSError) as error:
-            return [f"a VM does not serve: {error}"]
+            return [f"a VM does not serve: {in_words(error)}"]
         return []
 
     async def _repair(self) -> list[str]:

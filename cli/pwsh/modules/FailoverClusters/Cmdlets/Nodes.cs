@@ -128,8 +128,15 @@ public abstract class StartClusterNodeBody : NodeCmdlet
         {
             var body = new { ignore_persistent_state = IgnorePersistentState.IsPresent };
             var action = ClearQuarantine && Api.Supports("quarantine") ? "clear-quarantine" : "start";
-            var reply = PostUnless("node-not-stopped", Api, $"/nodes/{name}/{action}", body);
-            Array.ForEach(reply.Strings("warnings"), WriteWarning);
+            try
+            {
+                var reply = PostUnless("node-not-stopped", Api, $"/nodes/{name}/{action}", body);
+                Array.ForEach(reply.Strings("warnings"), WriteWarning);
+            }
+            catch (HvlabException error) when (error.Code == "node-down")
+            {
+                // It may be booting. The wait below reports a node that does not answer.
+            }
             started.Add(name);
         });
         Each(started, name =>

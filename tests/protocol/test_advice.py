@@ -1,0 +1,17 @@
+"""Advised commands reach a shell as the words that were meant."""
+
+import shlex
+
+import pytest
+
+from protocol.advice import advise
+
+
+@pytest.mark.parametrize("name", ["db", "my db", "it's $HOME; *"])
+def test_name_stays_one_argument(name):
+    assert shlex.split(advise("vm start", name)) == ["hvlab", "vm", "start", name]
+
+
+def test_name_is_not_taken_for_an_option():
+    assert advise("vm start", "-x") == "hvlab vm start -- -x"
+    assert advise("up --name", "-x") == "hvlab up --name -x"
