@@ -9,7 +9,7 @@ from cli.paths import path
 from cli.results import OperationFailed
 from console.dialogs.general import rename
 from console.frame.dialog import Dialog, confirm
-from console.frame.fields import check_field, hint, text_field, text_of
+from console.frame.fields import check_field, hint, required_text, text_field, text_of
 from console.frame.page import Page
 from console.frame.registry import Command
 from console.model.state import Data
@@ -67,7 +67,7 @@ async def rename_checkpoint(page: Page, vm: str, id: str, name: str) -> None:
 
 async def export(page: Page, vm: str, id: str, name: str) -> None:
     async def submit() -> None:
-        await _run(page, vm, "POST", f"/{id}/export", {"folder": text_of(folder)})
+        await _run(page, vm, "POST", f"/{id}/export", {"folder": required_text(folder)})
 
     with Dialog(page, "Export Checkpoint", submit, "Export"):
         ui.label(f"{vm} is exported as it was at {name}.")

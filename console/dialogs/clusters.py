@@ -12,7 +12,15 @@ from console.dialogs.general import show_facts
 from console.dialogs.servers import ServerList
 from console.dialogs.validation import ValidationRun, show_result
 from console.frame.dialog import Dialog, Wizard, confirm
-from console.frame.fields import check_field, hint, number_of, radio_field, text_field, text_of
+from console.frame.fields import (
+    check_field,
+    hint,
+    number_of,
+    radio_field,
+    required_text,
+    text_field,
+    text_of,
+)
 from console.frame.page import Page
 from console.frame.registry import Command
 from console.frame.widgets import Notice
@@ -23,7 +31,7 @@ from console.model.scripts.lines import SHELLS, Line, ps, sh_remark
 from console.model.state import CLUSTER, PROPERTIES, Data
 from console.server import preview
 from protocol.error_codes import ErrorCode
-from protocol.naming import same_name
+from protocol.naming import HOST_NAME_HINT, is_host_name, same_name
 from protocol.units import plural
 
 OVERRIDE = "Continue although the validation failed"
@@ -78,7 +86,7 @@ async def create(page: Page) -> None:
 
     async def check_servers() -> None:
         nonlocal is_validated
-        is_validated = validations.covers(history, picker.require())
+        is_validated = validations.covers(history, picker.require_installed())
 
     def validates() -> bool:
         return not is_validated and answer.value == "yes"
@@ -95,8 +103,8 @@ async def create(page: Page) -> None:
             show_result(page, row)
 
     async def check_name() -> None:
-        if not text_of(name):
-            raise UsageError("Type a name for the cluster.")
+        if not is_host_name(required_text(name)):
+            raise UsageError(f"{name.label}: {HOST_NAME_HINT}.")
 
     def show_confirmation() -> None:
         facts = (("Cluster", text_of(name)), ("Nodes", ", ".join(picker.require())))
@@ -190,7 +198,7 @@ async def add_node(page: Page) -> None:
 
     async def submit() -> None:
         try:
-            await preview.in_turn(partial(add, name) for name in picker.require())
+            await preview.in_turn(partial(add, name) for name in picker.require_installed())
         except RequestRefused as exc:
             force.visible |= exc.code == ErrorCode.VALIDATION_FAILED
             raise

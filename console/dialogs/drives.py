@@ -6,7 +6,7 @@ from nicegui import ui
 
 from cli.paths import path
 from console.frame.dialog import Dialog, button
-from console.frame.fields import hint, text_field, text_of
+from console.frame.fields import hint, required_text, text_field, text_of
 from protocol.api.vms import Vm
 
 
@@ -47,7 +47,9 @@ class DvdList:
         self._show(await self._api.post(where, {"path": text_of(self._iso)}))
 
     async def _change(self, where: str, *, is_insert: bool) -> None:
-        self._show(await self._api.patch(where, {"path": text_of(self._iso) if is_insert else ""}))
+        self._show(
+            await self._api.patch(where, {"path": required_text(self._iso) if is_insert else ""})
+        )
 
     async def _remove(self, where: str) -> None:
         self._show(await self._api.delete(where))

@@ -5,10 +5,11 @@ from collections.abc import Awaitable, Callable, Iterable
 from nicegui import ui
 
 from console.frame.dialog import Dialog, act, confirm
-from console.frame.fields import hint, text_field, text_of
+from console.frame.fields import hint, required_text, text_field, text_of
 from console.frame.page import Page
 from console.frame.registry import Command
 from console.frame.widgets import FactList
+from console.model.cells import WARN
 from console.model.panes import Facts
 from console.model.state import Data
 from console.model.targets import Target
@@ -24,7 +25,9 @@ async def request(
     """Send one request, after asking `question` if there is one."""
 
     async def send() -> None:
-        await page.api.send(method, path, body)
+        reply = await page.api.send(method, path, body)
+        for warning in reply.get("warnings", ()) if isinstance(reply, dict) else ():
+            page.notify(warning, WARN)
 
     if question:
         confirm(page, label, question, "Move" if label[0].isdigit() else label, send)
@@ -37,7 +40,7 @@ def rename(
 ) -> None:
     async def submit() -> None:
         if text_of(name) != old:
-            await apply(text_of(name))
+            await apply(required_text(name))
 
     with Dialog(page, title, submit, "Rename"):
         name = text_field("New name", old).props("autofocus")

@@ -4,6 +4,7 @@ from functools import partial
 
 from nicegui import ui
 
+from cli.errors import UsageError
 from cli.paths import path
 from console.dialogs.general import show_facts
 from console.frame.dialog import Wizard
@@ -11,7 +12,7 @@ from console.frame.fields import CheckList, hint, radio_field
 from console.frame.page import Page
 from console.frame.registry import Command
 from console.frame.widgets import Grid, Notice
-from console.model.cells import GOOD, WARN, state_cell, words
+from console.model.cells import GOOD, WARN, state_cell, vm_state, words
 from console.model.panes import Note, Row, Table
 from console.model.state import Data
 from console.server.preview import in_turn
@@ -47,6 +48,14 @@ async def configure(page: Page, vm: str = "") -> None:
         show_facts(page, confirmation, "You are ready to configure high availability", facts)
 
     async def make_available(name: str) -> None:
+        row = await page.api.vm(name)
+        is_on_local_disk = row["home"] and not row["shared_storage"]
+        lacks_volume = page.state.volumes and not (row["home"] or row["disks"])
+        if is_on_local_disk or lacks_volume:
+            raise UsageError(
+                f"Virtual machines: {name} is local to {row['node']}. Move its "
+                "storage to a shared volume first."
+            )
         report = await page.api.post(path("vms", name, "make-ha"))
         done.add(name)
         with summary:
@@ -65,7 +74,10 @@ async def configure(page: Page, vm: str = "") -> None:
         radio_field("Type", {"vm": "Virtual Machine"}, "vm")
         hint(f"This cluster runs no other type of {page.state.label('service or application')}.")
     with wizard.step("Select Virtual Machine", on_next=check):
-        remarks = {n: f"{words(candidates[n]['state'])} on {candidates[n]['owner']}" for n in names}
+        remarks = {
+            name: f"{words(vm_state(page.state, name))} on {candidates[name]['owner']}"
+            for name in names
+        }
         empty = "There is no virtual machine that is not yet highly available."
         picker = CheckList("Virtual machines", remarks, (vm,), empty)
         if len(names) < len(candidates):

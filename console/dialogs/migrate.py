@@ -2,7 +2,7 @@
 
 from cli.paths import path
 from console.frame.dialog import Dialog, act
-from console.frame.fields import choice_field, hint, radio_field, text_field, text_of
+from console.frame.fields import choice_field, hint, radio_field, rate_of, text_field
 from console.frame.page import Page
 from console.frame.registry import Command
 from console.model.migrations import watchable_rate
@@ -31,7 +31,7 @@ async def migrate_dialog(page: Page, vm: str) -> None:
     slow, seconds = watchable_rate(row)
 
     async def submit() -> None:
-        rate = {"none": None, "slow": slow, "custom": text_of(custom)}[limit.value]
+        rate = rate_of(custom) if limit.value == "custom" else {"slow": slow}.get(limit.value)
         await start(page, vm, {"to": node.value or None, "rate": rate})
 
     with Dialog(page, f"Live migrate {vm}", submit, "Migrate"):

@@ -45,10 +45,12 @@ class MigrationNetworks:
 
     def __init__(self, page: Page, networks: list[Data], setting: Data) -> None:
         self._page, self._networks = page, networks
-        self._initial = Ordering.of(setting["effective"], (row["name"] for row in networks))
+        self._initial = Ordering.of(setting["configured"], (row["name"] for row in networks))
         ui.label("Select one or more networks for live migration, the most preferred first.")
         remarks = {row["name"]: _remark(row) for row in networks}
         self._list = OrderedCheckList("Cluster networks", self._initial, remarks, self._warn)
+        self._default = check_field("Use the default order instead")
+        self._default.visible = bool(setting["order"] or setting["exclude"])
         hint("This setting is global: it applies to all virtual machines of the cluster.")
         self._warning = Notice(page)
         self._warn(self._initial.chosen)
@@ -61,11 +63,14 @@ class MigrationNetworks:
     async def save(self) -> None:
         """Store the order if it was changed. Otherwise an automatic order stays automatic."""
         ordering = self._list.ordering
-        if ordering.chosen == self._initial.chosen:
+        body = migration_networks_body(ordering)
+        if self._default.value:
+            body = {"order": [], "exclude": []}
+        elif ordering.chosen == self._initial.chosen:
             return
-        if not ordering.chosen:
+        elif not ordering.chosen:
             raise UsageError("Select at least one network for live migration.")
-        saved = await self._page.api.put("/migration-networks", migration_networks_body(ordering))
+        saved = await self._page.api.put("/migration-networks", body)
         for warning in saved["warnings"]:
             self._page.notify(warning, WARN)
 

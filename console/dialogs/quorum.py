@@ -11,7 +11,8 @@ from console.frame.page import Page
 from console.frame.registry import Command
 from console.frame.widgets import Notice
 from console.model import disks
-from console.model.cells import BAD, GOOD, words
+from console.model.cells import BAD, GOOD, WARN, words
+from console.model.labels import witness_name
 from console.model.panes import Note
 from console.model.state import Data
 from protocol.windows import cloud_witness
@@ -32,7 +33,7 @@ def _disk_options(rows: list[Data], witness: Data | None) -> dict[str, str]:
     """Return the possible disk witnesses by their `path`, the current one or the smallest first."""
     options = {}
     if witness and witness["kind"] == "Disk":
-        options[witness["path"]] = f"{witness['name']} (the current witness)"
+        options[witness["path"]] = f"{witness_name(witness)} (the current witness)"
     for disk in sorted(rows, key=lambda disk: disk["size_bytes"]):
         if disk["role"] in ("", "Available Storage"):
             options.setdefault(disks.key(disk), disks.label(disk))
@@ -61,7 +62,8 @@ async def configure(page: Page) -> None:
             ("Disk", disk.value) if mode.value in DISK_MODES else ("FileShare", text_of(share))
         )
         if not where:
-            raise UsageError("This configuration needs a witness: name one, or go back.")
+            field = "Witness disk" if kind == "Disk" else share.label
+            raise UsageError(f"{field}: this configuration needs a witness. Name one, or go back.")
         is_same = witness is not None and (witness["kind"], witness["path"]) == (kind, where)
         name = {"name": witness["name"]} if is_same else {}
         return {"mode": mode.value, "witness": {"kind": kind, "path": where, **name}}
@@ -73,9 +75,10 @@ async def configure(page: Page) -> None:
             raise UsageError(str(error)) from None
 
     def witness_place() -> str:
-        return (
-            cloud_name() if mode.value == CLOUD else body().get("witness", {}).get("path", "None")
-        )
+        if mode.value == CLOUD:
+            return cloud_name()
+        where: str = body().get("witness", {}).get("path", "None")
+        return options[where] if mode.value in DISK_MODES else where
 
     async def check() -> None:
         witness_place()
@@ -90,7 +93,9 @@ async def configure(page: Page) -> None:
         with summary:
             used = "a cloud witness" if mode.value == CLOUD else words(changed["mode"])
             title = f"The cluster now uses {used}"
-            Notice(page).show(Note(GOOD, changed["outlook"], title=title))
+            is_counted = changed["witness"] is None or changed["witness"]["state"] == "Held"
+            tone = GOOD if changed["has_quorum"] and is_counted else WARN
+            Notice(page).show(Note(tone, changed["outlook"], title=title))
 
     with wizard.step("Before You Begin"):
         ui.label(

@@ -5,11 +5,14 @@ from functools import partial
 
 from nicegui import ui
 
+from cli.errors import UsageError
 from cli.paths import path
 from console.frame.dialog import Dialog, button
 from console.frame.fields import CheckList
 from console.model.state import Data
 from console.server.preview import in_turn
+
+INSTALL = "Install Failover Clustering on the selected servers"
 
 
 def _remark(server: Data) -> str:
@@ -29,12 +32,17 @@ class ServerList:
         empty = "There is no such server: every connected one belongs to a cluster."
         self._list = CheckList("Servers", remarks, ticked, empty)
         with ui.element().classes("hv-row") as self._offer:
-            label = "Install Failover Clustering on the selected servers"
-            button(label, lambda: dialog.act(label, self._install))
+            button(INSTALL, lambda: dialog.act(INSTALL, self._install))
         self._offer.visible = bool(self._lacking(self._servers))
 
     def require(self) -> list[str]:
         return self._list.require("server")
+
+    def require_installed(self) -> list[str]:
+        """Like `require`, for servers that are to become nodes."""
+        if lacking := self._lacking(self.require()):
+            raise UsageError(f"Servers: {', '.join(lacking)} cannot join yet. Click {INSTALL}.")
+        return self.require()
 
     def _lacking(self, names: Collection[str]) -> list[str]:
         return [name for name in names if not self._servers[name]["failover_clustering"]]

@@ -22,6 +22,7 @@ TERMS = (
     "They are enabled for all nodes at once, and cannot be disabled again.",
     "A blank disk is formatted when it becomes a shared volume.",
 )
+NEED_FORMATTING = ("foreign", "damaged")
 CONTENTS = {"blank": "blank", "ours": "has a volume", "foreign": "has other data"}
 
 
@@ -83,6 +84,15 @@ async def add_storage(page: Page) -> None:
     rows = [row for row in await page.api.get("/disks") if row["role"] in ("", "Available Storage")]
 
     async def submit() -> None:
+        # The cluster would refuse to format such a disk only after it has been added.
+        for disk in picker.require("disk"):
+            row = await _current(page, disk)
+            if row["content"] in NEED_FORMATTING and not force.value:
+                force.visible = True
+                raise UsageError(
+                    f"Available disks: {disks.name(row)} holds data that formatting would "
+                    "destroy. Untick it, or agree to format it."
+                )
         steps = (_add, partial(_share, force=bool(force.value)))
         try:
             await in_turn(

@@ -14,7 +14,16 @@ from console.dialogs import migrate
 from console.dialogs.drives import DvdList
 from console.dialogs.general import rename
 from console.frame.dialog import Dialog, button, confirm
-from console.frame.fields import check_field, choice_field, hint, number_of, text_field, text_of
+from console.frame.fields import (
+    check_field,
+    choice_field,
+    hint,
+    number_of,
+    required_text,
+    size_of,
+    text_field,
+    text_of,
+)
 from console.frame.page import Page
 from console.frame.registry import Command
 from console.frame.widgets import Notice
@@ -90,7 +99,10 @@ class _GuestFields:
                     "A web server needs a virtual network: choose one, or create one in the "
                     "Virtual Switch Manager of each node."
                 )
-            return {"workload": self._workload.value, "memory_in_use": text_of(self._in_use) or 0}
+            return {
+                "workload": self._workload.value,
+                "memory_in_use": size_of(self._in_use, is_optional=True) or 0,
+            }
         files = {key: text_of(field) for key, field in self._files.items() if text_of(field)}
         return {"guest": "linux", "boot": "disk" if self._from_disk.value else "kernel", **files}
 
@@ -102,13 +114,13 @@ async def create(page: Page, on_node: str) -> None:
 
     async def submit() -> None:
         body = {
-            "name": text_of(name),
-            "memory": text_of(memory),
+            "name": required_text(name),
+            "memory": size_of(memory),
             "node": node.value or None,
             "volume": location.value or None,
             # Without shared volumes, the lab's VMs without disks can migrate.
             "local": location.value == LOCAL and bool(state.volumes or text_of(disk)),
-            "disks": [text_of(disk)] if text_of(disk) else [],
+            "disks": [size_of(disk)] if text_of(disk) else [],
             "disk_kind": disk_kind.value,
             "parents": [text_of(parent)] if text_of(parent) else [],
             "switch": switch.value or None,
@@ -182,7 +194,7 @@ class _DiskList:
                 ui.label("It has no virtual hard disk.").classes("hv-list-row hv-muted")
 
     async def _add(self) -> None:
-        body = {"size": text_of(self._size), "kind": self._kind.value}
+        body = {"size": size_of(self._size), "kind": self._kind.value}
         self._show(await self._dialog.page.api.post(path("vms", self._vm, "disks"), body))
 
     async def _change(self, action: str, disk: VmDisk, **body: str) -> None:
@@ -192,7 +204,7 @@ class _DiskList:
 
     def _resize(self, disk: VmDisk) -> None:
         async def submit() -> None:
-            await self._change("resize", disk, size=text_of(size))
+            await self._change("resize", disk, size=size_of(size))
 
         with Dialog(self._dialog.page, "Resize Disk", submit, "Resize"):
             size = text_field("New size", "", "A size such as 200GiB").props("autofocus")
@@ -263,7 +275,9 @@ class SettingField:
         """Return the request field, or nothing if the value is kept. Raises UsageError."""
         field, kind = self._field, self.setting.kind
         value: object = (field.value or "") if kind is Kind.TEXT else field.value
-        if isinstance(field, ui.input) and kind is not Kind.TEXT:
+        if isinstance(field, ui.input) and kind is Kind.MEMORY:
+            value = size_of(field)
+        elif isinstance(field, ui.input) and kind is not Kind.TEXT:
             value = number_of(field) if kind is Kind.NUMBER else text_of(field)
         return {} if value == self._stored else {self.setting.name: value}
 
@@ -333,7 +347,7 @@ class _DestinationFields:
 
     @property
     def value(self) -> str:
-        return self._place.value or text_of(self._folder)
+        return self._place.value or required_text(self._folder)
 
 
 def _show_home(row: Vm) -> None:
@@ -359,6 +373,8 @@ async def move_with_storage(page: Page, vm: str) -> None:
     others = {name: name for name in up if name != row["node"]}
 
     async def submit() -> None:
+        if node.value is None:
+            raise UsageError("Destination node: no other node is up.")
         await migrate.start(page, vm, {"to": node.value, "storage": destination.value})
         page.go(Target("vm", vm))
 

@@ -27,7 +27,7 @@ def button(label: str, on_click: Callable[[], object], style: str = "") -> ui.bu
 
 
 def error_note(error: CliError) -> Note:
-    text = sentence(str(error))
+    text = " ".join([sentence(str(error)), *getattr(error, "__notes__", ())])
     if isinstance(error, Inconclusive):
         return Note(WARN, text, title="The outcome is unknown")
     return Note(BAD, text)

@@ -9,6 +9,7 @@ from nicegui import ui
 from cli.errors import UsageError
 from console.frame.dialog import button
 from console.model.ordering import Ordering
+from protocol.units import parse_rate, parse_size
 
 
 def text_field(
@@ -35,6 +36,31 @@ def number_of(field: ui.input) -> int:
     if not (text.isascii() and text.isdigit() and len(text) <= 18):
         raise UsageError(f"{field.label}: expected a whole number such as 2, but got {text!r}.")
     return int(text)
+
+
+def required_text(field: ui.input) -> str:
+    """Return the field's text. Raises UsageError, which names the field, if it is empty."""
+    if not text_of(field):
+        raise UsageError(f"{field.label}: this field is required.")
+    return text_of(field)
+
+
+def size_of(field: ui.input, *, is_optional: bool = False) -> str:
+    """Return the field's text, which is a size. Raises UsageError, which names the field."""
+    return "" if is_optional and not text_of(field) else _parsable_text(field, parse_size)
+
+
+def rate_of(field: ui.input) -> str:
+    """Return the field's text, which is a rate. Raises UsageError, which names the field."""
+    return _parsable_text(field, parse_rate)
+
+
+def _parsable_text(field: ui.input, parse: Callable[[str], object]) -> str:
+    try:
+        parse(required_text(field))
+    except ValueError as error:
+        raise UsageError(f"{field.label}: {error}") from None
+    return text_of(field)
 
 
 def choice_field(label: str, options: Mapping[Any, str], value: Any) -> ui.select:
@@ -112,8 +138,8 @@ class OrderedCheckList:
                 for name in ordering.names:
                     self._add_row(name, remarks.get(name, ""))
             with ui.element().classes("hv-stack"):
-                button("Up", lambda: self._move(-1))
-                button("Down", lambda: self._move(1))
+                button("Up", lambda: self._move(-1), "hv-repeats")
+                button("Down", lambda: self._move(1), "hv-repeats")
         self._select(self._current)
 
     def _add_row(self, name: str, remark: str) -> None:

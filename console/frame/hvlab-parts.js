@@ -163,7 +163,7 @@ export const EntryButton = {
     activate(event) {
       if (this.entry.disabled) return;
       if (this.entry.children.length) this.box = event.currentTarget.getBoundingClientRect();
-      else if (event.detail < 2) this.$emit("choose", { labels: [this.entry.label] });
+      else this.$emit("choose", { labels: [this.entry.label] });
     },
   },
 };

@@ -98,7 +98,7 @@ class Grid(Widget, component="hv_grid.js"):
                 for row in window.rows
             ],
             empty=table.empty,
-            total=len(table.items),
+            total=len(table.items) if table.count is None else table.count,
             matches=window.matches,
             page=window.page,
             pageRows=panes.PAGE_ROWS,

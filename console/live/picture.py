@@ -26,8 +26,9 @@ from console.live.markup import (
     symbol,
     tag,
 )
-from console.model.cells import CUT_OFF, shown_state
+from console.model.cells import CUT_OFF, shown_state, vm_state
 from console.model.labels import witness_name
+from console.model.state import ClusterState
 from protocol.api.attempts import Attempt
 from protocol.api.groups import GroupInStatus
 from protocol.api.nodes import Node
@@ -47,7 +48,7 @@ NODE_TONES |= {"Isolated": WARNING, "Quarantined": BAD, CUT_OFF: WARNING}
 NETWORK_TONES = {"Up": GOOD, "Down": BAD, "Partitioned": WARNING}
 INTERFACE_TONES = {"Up": GOOD, "Failed": BAD, "Unreachable": WARNING}
 VM_TONES = {"Online": GOOD, "Offline": IDLE, "Failed": BAD, "Unknown": WARNING}
-VM_TONES |= {"Unmonitored": WARNING, "Paused-Critical": BAD}
+VM_TONES |= {"Unmonitored": WARNING, "Paused-Critical": BAD, "Paused": WARNING, "Saved": IDLE}
 VM_ORDER = (BAD, WARNING, BUSY, GOOD, IDLE)
 ACCESS_TONES = {"direct": GOOD, "redirected": WARNING, "queued": BUSY, "offline": BAD}
 WITNESS_TONES = {"Held": GOOD, "Free": IDLE, "Contending": BUSY, "Unreachable": BAD}
@@ -128,7 +129,8 @@ def _quorum(scene: PictureData) -> Markup:
             f"span.vote{'.square' if voter is witness else ''}",
             symbol(GOOD if voter["counted"] else BAD),
             tag("span.muted", "witness") if voter is witness else None,
-            title=f"{voter['name']}: vote {'present' if voter['counted'] else 'missing'}",
+            title=f"{witness_name(voter) if voter is witness else voter['name']}: vote "
+            f"{'present' if voter['counted'] else 'missing'}",
         )
         for voter in sorted(
             voters, key=lambda voter: (voter is witness, natural_order(voter["name"]))
@@ -231,11 +233,11 @@ def _coordinators(scene: PictureData) -> list[Markup]:
 
 def _diagram(scene: PictureData) -> Markup:
     vms: dict[str, list[GroupInStatus]] = defaultdict(list)
-    paused = set(scene.status.get("paused_critical", ()))
-    lines: list[GroupInStatus] = [*scene.status["groups"], *scene.status.get("unclustered", ())]
-    for vm in lines:
-        state = "Paused-Critical" if vm["name"] in paused else shown_state(vm)
-        state = "Unknown" if scene.lacks_quorum and state == "Online" else state
+    cluster = ClusterState()
+    cluster.set_status(dict(scene.status))
+    for vm in (*cluster.groups.values(), *cluster.unclustered.values()):
+        state = vm_state(cluster, vm["name"])
+        state = "Unknown" if scene.lacks_quorum and state in ("Online", "Paused") else state
         vms[vm["owner"]].append({**vm, "state": state})
     head = tag(
         "tr",

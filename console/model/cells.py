@@ -146,9 +146,14 @@ def information(row: NodeLine | GroupInStatus) -> str:
 
 
 def vm_state(state: ClusterState, name: str) -> str:
+    """Return the state that every view shows. A group's own knows neither Paused nor Saved."""
     vm = state.vm(name)
     shown = shown_state(vm) if vm else "Unknown"
-    return "Paused-Critical" if shown == "Online" and name in state.paused_critical else shown
+    if shown == "Online" and name in state.paused_critical:
+        return "Paused-Critical"
+    if shown == "Online" and name in state.paused:
+        return "Paused"
+    return "Saved" if shown == "Offline" and name in state.saved else shown
 
 
 def link(kind: str, name: str | None) -> Cell:
@@ -192,7 +197,4 @@ def vm_status(state: ClusterState, name: str) -> Cell:
             return Cell("Migration queued", BUSY, "schedule")
         done = (progress.fraction(record) if record else None) or 0.0
         return Cell(f"Migrating, {done:.0%}", BUSY, ICONS[BUSY], progress=round(done, 2))
-    shown = vm_state(state, name)
-    if shown == "Online" and name in state.paused:
-        return state_cell("Paused")
-    return state_cell("Saved" if shown == "Offline" and name in state.saved else shown)
+    return state_cell(vm_state(state, name))

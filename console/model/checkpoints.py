@@ -59,4 +59,6 @@ def sections(tree: Data) -> Iterator[Section]:
         text = "In progress." if tree["job"] else "Under 2008 R2 they merge once the VM is off."
         yield Note(MUTED, text, title="Disks of deleted checkpoints await their merge")
     if tree["checkpoints"]:
-        yield Table("Checkpoints", ("Name", "Taken", "Memory"), [*_rows(tree)], lambda row: row)
+        columns = ("Name", "Taken", "Memory")
+        count = len(tree["checkpoints"])
+        yield Table("Checkpoints", columns, [*_rows(tree)], lambda row: row, count=count)

@@ -5,6 +5,8 @@ The console's code uses those of 2008 R2, and `ClusterState.label` translates th
 
 from collections.abc import Mapping
 
+from protocol.naming import DEFAULT_WITNESS_NAME
+
 CHANGED_LABELS = {
     "roles": {
         "Services and applications": "Roles",
@@ -36,5 +38,5 @@ CHANGED_LABELS = {
 
 def witness_name(witness: Mapping[str, object]) -> str:
     """A witness that nobody has named is called "Witness", so its resource's name says more."""
-    is_unnamed = witness["name"] == "Witness"
+    is_unnamed = witness["name"] == DEFAULT_WITNESS_NAME
     return str((is_unnamed and witness.get("resource")) or witness["name"])

@@ -31,6 +31,8 @@ class Table:
     items: Sequence[Any]
     row: Callable[[Any], Row]
     empty: str = "None."
+    count: int | None = None
+    """The number beside the title, if not every row is one of what the title names."""
 
 
 @dataclass(frozen=True, slots=True)

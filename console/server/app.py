@@ -56,6 +56,8 @@ def serve(listener: socket.socket, settings: Settings, on_ready: Callable[[], No
         install(registry)
     for sheet in registry.css:
         ui.add_head_html(f"<style>{sheet.read_text(encoding='utf-8')}</style>", shared=True)
+    script = (FRAME / "act_once.js").read_text(encoding="utf-8")
+    ui.add_head_html(f'<script type="module">{script}</script>', shared=True)
 
     @ui.page("/", response_timeout=30)
     async def index(request: Request) -> Response | None:

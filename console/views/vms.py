@@ -15,6 +15,7 @@ from console.model.cells import (
     size_cell,
     state_cell,
     toned,
+    vm_state,
     vm_status,
 )
 from console.model.entries import relabel
@@ -32,6 +33,7 @@ from protocol.vm_files import node_of, windows_path
 from protocol.vm_settings.adapter_list import describe_adapter
 
 RECENT_EVENTS = 8
+REFINED_STATES = ("Paused", "Paused-Critical", "Saved")
 NOT_CLUSTERED = "Virtual machines that are not highly available"
 
 
@@ -118,6 +120,8 @@ def _notes(state: ClusterState, details: Vm | None, is_clustered: bool) -> Itera
     if move and move["outcome"] is None:
         text = f"{size_cell(move['copied_bytes']).text} of {size_cell(move['total_bytes']).text}"
         yield Note("busy", f"{text} copied.", title=f"Moving its files to {move['to']}")
+    elif move and move["outcome"] == "failed":
+        yield Note(WARN, move["reason"], title=f"Its files were not moved to {move['to']}")
 
 
 def _place(volume: str) -> Cell:
@@ -156,8 +160,11 @@ def _hardware(details: Vm) -> Iterator[tuple[str, Value]]:
 def _resource_row(state: ClusterState, vm: Target, resource: Resource) -> Row:
     is_machine = resource["type"] == "Virtual Machine"
     icon = "computer" if is_machine else "storage" if "Disk" in resource["type"] else "description"
-    is_migrating = is_machine and vm.name in state.migrating
-    status = vm_status(state, vm.name) if is_migrating else state_cell(resource["state"])
+    # The machine's resource is Online while it is paused, and Offline while it is saved.
+    is_refined = vm.name in state.migrating or vm_state(state, vm.name) in REFINED_STATES
+    status = (
+        vm_status(state, vm.name) if is_machine and is_refined else state_cell(resource["state"])
+    )
     cells = (Cell(resource["name"], icon=icon), status, resource["type"])
     return Row(resource["name"], cells, vm if is_machine else None)
 

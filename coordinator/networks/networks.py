@@ -100,9 +100,18 @@ def migration_order(
     health: Mapping[NetworkName, NetworkHealth] | None = None,
 ) -> tuple[NetworkName, ...]:
     """Return the networks that live migration may use under `setting`, in order of preference."""
+    if setting.order and not setting.fallback:
+        return _with_defaults(setting, ())
+    defaults = default_order(current_networks(state), health or health_by_network(state))
+    return _with_defaults(setting, defaults)
+
+
+def _with_defaults(
+    setting: MigrationNetworksRow, defaults: tuple[NetworkName, ...]
+) -> tuple[NetworkName, ...]:
     order = setting.order
     if setting.fallback or not order:
-        order += default_order(current_networks(state), health or health_by_network(state))
+        order += defaults
     return tuple(name for name in dict.fromkeys(order) if name not in setting.exclude)
 
 
@@ -303,6 +312,7 @@ def migration_networks_data(state: CoreState) -> Data:
         "exclude": list(setting.exclude),
         "fallback": setting.fallback,
         "banned": list(dict.fromkeys((*setting.exclude, *omitted))),
+        "configured": list(_with_defaults(setting, default_order(current_networks(state)))),
         "effective": list(effective),
         "of_hosts": sorted(of_hosts - set(effective)),
         "warnings": list(warnings),

@@ -128,6 +128,17 @@ class Console:
     def press(self, text: str) -> None:
         self.dialog.get_by_role("button", name=text, exact=True).click()
 
+    def double_click(self, text: str) -> None:
+        """Double-click a button that adds a row. The row is there before the second click."""
+        button = self.dialog.get_by_role("button", name=text, exact=True)
+        rows = self.dialog.locator(".hv-list-row:not(.hv-muted)")
+        before = rows.count()
+        button.click()
+        expect(rows).to_have_count(before + 1)
+        button.hover()
+        self.page.mouse.down(click_count=2)
+        self.page.mouse.up(click_count=2)
+
     def finish(self, text: str = "OK") -> None:
         """Press a button of the dialog, and wait until that has closed it."""
         self.press(text)

@@ -92,8 +92,9 @@ def lines(request: Request, state: ClusterState, row: Data) -> Iterator[Line]:
                 "Get-ClusterResourceType 'Virtual Machine' | Set-ClusterParameter",
                 Multiple={key: ";".join(names) for key, names in lists.items()},
             )
-            yield ps_remark("Unlike the dialog, this also allows networks that appear later.")
-            yield sh("network order", *order, exclude=exclude)
+            if order:
+                yield ps_remark("Unlike the dialog, this also allows networks that appear later.")
+            yield sh("network order", *order, exclude=exclude, default=not order)
         case _, "nodes", *_:
             yield from _nodes(request)
         case _:

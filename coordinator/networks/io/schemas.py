@@ -87,6 +87,7 @@ class MigrationNetworks(Answered):
     exclude: list[str]
     fallback: bool = Field(description="networks that the order omits are tried after it")
     banned: list[str] = Field(description="the networks that are excluded, or omitted without that")
+    configured: list[str] = Field(description="the effective order while every network is Up")
     effective: list[str] = Field(description="the networks that a migration tries, in order")
     of_hosts: list[str] = Field(description="further networks for VMs that are not clustered")
     warnings: list[str] = Field(description="one sentence per warning")

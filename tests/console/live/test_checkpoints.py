@@ -26,6 +26,7 @@ def test_checkpoint_is_taken_applied_and_deleted(browser, tmp_path):
 
         table = ui.page.get_by_role("grid", name="Checkpoints")
         expect(table).to_contain_text("<b>two</b>")
+        expect(ui.centre.locator(".hv-grid", has=table).locator(".hv-count")).to_have_text("2")
         ui.menu(ui.row("clean").first, "Delete Checkpoint Subtree...")
         ui.finish("Delete")
 

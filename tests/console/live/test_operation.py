@@ -177,6 +177,49 @@ def test_refusal_is_shown_and_the_input_is_kept(ui, console_lab) -> None:
     assert console_lab.data("vm", "show", "web 01")["memory_in_use"] == 32 << 20
 
 
+def test_refused_dialog_names_the_field_and_changes_nothing(ui, console_lab) -> None:
+    before = console_lab.data("group", "show", "sql01")["settings"]
+    ui.menu(ui.row("sql01"), "Properties")
+    ui.dialog.get_by_label("Description").fill("half")
+    ui.dialog.get_by_role("tab", name="Network for live migration").click()
+    ui.tick("management")
+    ui.press("OK")
+
+    expect(ui.dialog.get_by_role("alert")).to_contain_text("network for live migration")
+    assert console_lab.data("group", "show", "sql01")["settings"] == before
+    ui.dialog.get_by_role("tab", name="General").click()
+    expect(ui.dialog.get_by_label("Description")).to_have_value("half")
+    ui.finish("Cancel")
+
+    ui.action("New virtual machine")
+    ui.dialog.get_by_label("Virtual hard disk").fill("big")
+    ui.press("Create")
+    expect(ui.dialog.get_by_role("alert")).to_contain_text("Virtual hard disk: invalid size 'big'")
+    ui.finish("Cancel")
+
+
+def test_migration_networks_return_to_the_default(ui, console_lab) -> None:
+    console_lab.data("network", "order", "management")
+    ui.menu(ui.item("Networks"), "Network for live migration")
+    ui.tick("Use the default order instead")
+    ui.finish()
+
+    assert console_lab.data("network", "order")["order"] == []
+
+
+def test_every_view_shows_a_paused_vm_as_paused(ui, console_lab) -> None:
+    console_lab.data("vm", "pause", "sql01")
+
+    expect(ui.row("sql01")).to_contain_text("Paused")
+    ui.select(SERVICES, "sql01")
+    expect(ui.row("Virtual Machine sql01")).to_contain_text("Paused")
+    ui.select("operation")
+    expect(ui.centre).to_contain_text("1 paused")
+    ui.select("Live View")
+    expect(ui.centre.get_by_label("sql01: Paused")).to_be_visible()
+    console_lab.data("vm", "resume", "sql01")
+
+
 @needs_linux_guest
 def test_linux_vm_is_created(ui, console_lab) -> None:
     ui.action("New virtual machine")
@@ -216,7 +259,7 @@ def test_settings_rename_and_delete_which_asks_first(ui, console_lab) -> None:
     ui.press("16MiB")
     ui.dialog.get_by_role("tab", name="Hard Drives").click()
     ui.dialog.get_by_label("Size of a new disk").fill("1MiB")
-    ui.press("Add disk")
+    ui.double_click("Add disk")
     expect(ui.dialog).to_contain_text("1 MiB on Volume1, dynamic")
     ui.press("Resize")
     ui.dialog.get_by_label("New size").fill("127GiB")
@@ -229,7 +272,7 @@ def test_settings_rename_and_delete_which_asks_first(ui, console_lab) -> None:
     (iso := console_lab.topology.with_name("setup.iso")).touch()
     ui.dialog.get_by_role("tab", name="DVD Drives").click()
     ui.dialog.get_by_label("Image file").fill(str(iso))
-    ui.press("Add DVD drive")
+    ui.double_click("Add DVD drive")
     expect(ui.dialog.locator(".hv-list-row")).to_contain_text("setup.iso")
     ui.press("Eject")
     expect(ui.dialog.locator(".hv-list-row")).to_contain_text("Empty")
@@ -241,7 +284,9 @@ def test_settings_rename_and_delete_which_asks_first(ui, console_lab) -> None:
     ui.menu(ui.row("new01"), "More Actions", "Delete")
     expect(ui.dialog.get_by_role("button", name="Cancel")).to_be_focused()
     ui.finish("Cancel")
-    assert console_lab.data("vm", "show", "new01")["memory_bytes"] == 16 * 2**20
+    changed = console_lab.data("vm", "show", "new01")
+    assert changed["memory_bytes"] == 16 * 2**20
+    assert [drive["kind"] for drive in changed["drives"]] == ["dvd"]
     ui.menu(ui.row("new01"), "More Actions", "Delete")
     ui.finish("Delete")
     expect(ui.row("new01")).to_have_count(0)
@@ -263,7 +308,7 @@ def test_volume_is_renamed_and_a_refusal_without_a_dialog_gets_one(ui, console_l
     console_lab.data("fault", "kill", "node3")
     expect(ui.row("node3")).to_contain_text("Down")
     ui.menu(ui.row("node3"), "More Actions", "Start Cluster Service")
-    expect(ui.dialog.get_by_role("alert")).to_contain_text("node3")
+    expect(ui.dialog.get_by_role("alert")).to_contain_text("node3 is down")
     ui.finish("Close")
     console_lab.data("fault", "restart", "node3", apart=True)
     expect(ui.row("node3")).to_contain_text("Up")
@@ -329,6 +374,16 @@ def test_keyboard_alone_migrates_a_vm(ui, console_lab) -> None:
     assert console_lab.data("vm", "show", "sql01")["node"] != before
 
 
+def test_quorum_wizard_names_the_witness_disk(ui) -> None:
+    ui.menu(ui.item("operation"), "More Actions", "Configure Cluster Quorum Settings")
+    ui.next("Select Quorum Configuration")
+    ui.dialog.get_by_role("radio", name="Node and Disk Majority").click()
+    ui.next("Configure Storage Witness", "Confirmation")
+
+    expect(ui.dialog.get_by_role("definition").last).to_have_text(re.compile(r"Disk \d \(64 MiB\)"))
+    ui.finish("Cancel")
+
+
 def test_quorum_wizard_sets_a_file_share_witness(ui, console_lab, tmp_path) -> None:
     ui.menu(ui.item("operation"), "More Actions", "Configure Cluster Quorum Settings")
     ui.next("Select Quorum Configuration")
@@ -336,6 +391,7 @@ def test_quorum_wizard_sets_a_file_share_witness(ui, console_lab, tmp_path) -> N
     ui.next("Configure File Share Witness")
     ui.dialog.get_by_label("Shared Folder Path").fill(str(tmp_path))
     ui.next("Confirmation", "Summary")
+    expect(ui.dialog.locator(".hv-note.good")).to_contain_text("File Share Majority")
     ui.finish("Finish")
 
     assert console_lab.data("quorum", "show")["witness"]["path"] == str(tmp_path)

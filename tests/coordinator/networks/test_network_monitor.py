@@ -107,6 +107,7 @@ def test_csv_traffic_moves_to_another_network_while_one_is_down() -> None:
     world.after(TIMING.delay_s)
     assert carrying() == ["migration"]
     assert world.core.snapshot().migration["effective"] == ["management", "migration", "csv"]
+    assert world.core.snapshot().migration["configured"] == ["migration", "management", "csv"]
 
     mend(world)
     world.after(TIMING.delay_s)
