@@ -14,7 +14,16 @@ from lab.verify.checker.known import SKEW_S, Known, known_of
 from lab.verify.checker.model import name_key
 from lab.verify.checker.moves import Whereabouts, whereabouts_of
 from lab.verify.checker.node_states import node_states_of
-from lab.verify.checker.record import Attempt, Line, Record, Settings, Status, Value
+from lab.verify.checker.record import (
+    Attempt,
+    Line,
+    Record,
+    Settings,
+    Shown,
+    Status,
+    Value,
+    once_per_record,
+)
 from protocol.event_ids import EventId
 
 MIB = 2**20
@@ -146,16 +155,19 @@ def can_migrate(question: Question) -> Iterator[Bar]:
 
 def is_equipped(question: Question) -> Iterator[Bar]:
     """The model knows little of processors, versions and devices, so it needs nodes to be alike."""
-    known = question.known
-    during = question.during
-    nodes = known.objects("node", during)
-    equipment = {each for node in nodes for each in known.facts("node", node, "equipment", during)}
-    if len(equipment) != 1 or None in equipment:
+    own = question.known.facts("node", question.node, "equipment", question.during)
+    if len(own) != 1 or own != _equipment(question.record):
         yield Bar("may be unable to run it")
     if question.own_fact("has_iso") != {False}:
         yield Bar("may be unable to open its ISO")
     if not _has_switches(question):
         yield Bar("may lack its virtual switch")
+
+
+@once_per_record
+def _equipment(record: Record) -> set[Value]:
+    """That of a node is not known while it is not connected."""
+    return {line.facts.get("equipment") for line in record.lines_of(Shown)} - {None}
 
 
 def _has_switches(question: Question) -> bool:

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 
 from lab.verify.checker.causes import Interval
 from lab.verify.checker.identity import CREATION_EVENTS
-from lab.verify.checker.model import EXISTS, Expected, Key, Model, Target, key_of
+from lab.verify.checker.model import CLUSTER, EXISTS, Expected, Key, Model, Target, key_of
 from lab.verify.checker.model_check import Replay
 from lab.verify.checker.record import (
     Reading,
@@ -74,6 +74,7 @@ class Known:
         self._shown: defaultdict[Key, list[Shown]] = defaultdict(list)
         self._present: defaultdict[str, dict[Key, str]] = defaultdict(dict)
         self._names: defaultdict[str, list[tuple[float, tuple[str, ...]]]] = defaultdict(list)
+        self._created_s: dict[Key, float] = {}
         self._previous_s: float | None = None
         self._ids = {line.vm for line in record.lines_of(Settings)}
         namings = record.events(*CREATION_EVENTS, EventId.VM_RENAMED)
@@ -89,6 +90,12 @@ class Known:
                 keys = self._present[target.kind]
                 self._opened_s[target.kind] = max(self._opened_s[target.kind], ended_s)
             for key in keys:
+                if (
+                    request.operation.startswith("create")
+                    and request.is_done
+                    and target.field == EXISTS
+                ):
+                    self._created_s.setdefault(key, request.began_s)
                 for name in filter(target.has_field, _followed(key)):
                     self._settle(model, key, name, request.began_s)
                     self._unsettle(key, name, request.began_s, ended_s)
@@ -139,12 +146,21 @@ class Known:
     def _settle(self, model: Model, key: Key, name: str, now_s: float) -> None:
         since_s = self._unsettled.get((key, name), math.inf)
         expected = model.objects.get(key, {}).get(name)
+        if expected is None and key == CLUSTER:
+            expected = self._lacking(name)
         if since_s > now_s or expected is None:
             return
         if not model.is_in_doubt(key, name):
             steps = self._steps[key, name]
             steps.append(Step(max([since_s, *(step.since_s for step in steps[-1:])]), expected))
             del self._unsettled[key, name]
+
+    def _lacking(self, name: str) -> Expected | None:
+        """A property that the cluster's release does not have is off."""
+        for line in self._shown[CLUSTER][-1:]:
+            if line.fields and name not in map(str.lower, line.fields):
+                return Expected(0, line)
+        return None
 
     # ---- Settings
 
@@ -192,7 +208,13 @@ class Known:
         lists = self._names[kind]
         first = bisect_right(lists, during[0], key=lambda pair: pair[0]) - 1
         last = bisect_right(lists, self._read_by_s(during[1]), key=lambda pair: pair[0])
-        return sorted({name for _, names in lists[max(first, 0) : last] for name in names})
+        seen = {name for _, names in lists[max(first, 0) : last] for name in names}
+        return sorted(name for name in seen if not self._comes_later(key_of(kind, name), during[1]))
+
+    def _comes_later(self, key: Key, at_s: float) -> bool:
+        """Whether an object was first asked for, and first read, after that time."""
+        created_s = self._created_s.get(key, -math.inf)
+        return at_s + SKEW_S < created_s < self._shown[key][0].at
 
     def shown(self, kind: str, name: str, during: Interval) -> list[Shown]:
         """Return an object as the readings around an interval show it."""

@@ -19,9 +19,10 @@ def facts_of(kind: str, row: Data) -> dict[str, Value]:
         return _vm_facts(row)
     if kind == "node":
         equipment = json.dumps([row.get(name) for name in EQUIPMENT], sort_keys=True)
+        digest = hashlib.sha256(equipment.encode()).hexdigest()[:8]
         return {
             "memory_bytes": row.get("memory_bytes"),
-            "equipment": hashlib.sha256(equipment.encode()).hexdigest()[:8],
+            "equipment": digest if row.get("processor") else None,
         }
     if kind == "volume":
         reached = (each for each in row.get("nodes", ()) if each.get("state_info") != "Unavailable")
