@@ -455,6 +455,31 @@ def show_a_node_that_was_started_again_as_joining(nodes):
     nodes.shown_state = mutated
 
 
+@mutant_of("coordinator.vms.checkpoints.configuration")
+def keep_the_settings_in_a_revert(configuration):
+    configuration.applied_settings = lambda vm, _checkpoint: vm.settings
+
+
+@mutant_of("coordinator.storage.vm.cleanup")
+def remove_the_kept_disks_with_their_folder(cleanup):
+    """The API still lists them."""
+    remove_files = cleanup.RemoveFiles
+    cleanup.RemoveFiles = lambda *header, **given: remove_files(
+        *header, **given | {"keep": (), "only": ()}
+    )
+
+
+@mutant_of("agent.vm.live_changes")
+def confirm_a_change_without_applying_it(live_changes):
+    on_order = live_changes.on_order
+
+    def mutated(vms, order):
+        record = vms.vms.get(order.vm)
+        return on_order(vms, order if record is None else replace(order, spec=record.spec))
+
+    live_changes.on_order = mutated
+
+
 def plant(mutant, folder, monkeypatch):
     """A lab with another PYTHONPATH shares no fork server with the labs of other tests."""
     (folder / "sitecustomize.py").write_text(

@@ -27,6 +27,7 @@ from lab.verify.checker.model import (
     Target,
     key_of,
 )
+from lab.verify.checker.model_applied import AddressCheck, AppliedCheck
 from lab.verify.checker.model_fields import NO_MAC
 from lab.verify.checker.model_steps import EVERYTHING, IN_DOUBT, JOB_TYPES, Step
 from lab.verify.checker.model_transitions import effects_of
@@ -88,6 +89,9 @@ def check_fields(record: Record) -> Iterator[Evidence]:
         if replay.compared[kind]:
             subject = f"the settings of each {kind}"
             yield evidence_on(subject, replay.compared[kind], "fields", replay.violations[kind])
+    if replay.applied.compared:
+        subject = "what the workers and the files have"
+        yield evidence_on(subject, replay.applied.compared, "fields", replay.unapplied)
     for request, reason in replay.unchecked.values():
         subject = f"the effect of {_describe(request)}"
         has_body = request.body is not None
@@ -97,6 +101,10 @@ def check_fields(record: Record) -> Iterator[Evidence]:
         subject = f"the effect of {_describe(unread[0])}"
         reason = "the cluster was not read after it"
         yield evidence_on(subject, 0, "fields", missing=reason, is_expected=True)
+    has_cluster = any(line.kind == "cluster" for line in record.lines_of(Shown))
+    if has_cluster and not record.lines_of(Reading)[0].kinds:
+        reason = "the record's readings lack them"
+        yield evidence_on("the disks, checkpoints and switches", 0, "fields", missing=reason)
 
 
 class Replay:
@@ -111,6 +119,10 @@ class Replay:
         self.replied: list[Request] = []
         """The accepted requests that have an effect on the model."""
 
+        self.applied = AppliedCheck()
+        self.unapplied: list[Counterexample] = []
+
+        self._addresses = AddressCheck()
         self._start_s = start_s
         self._pending: dict[str, Pending] = {}
         self._refused: dict[str, list[Effect]] = {}
@@ -141,6 +153,25 @@ class Replay:
                 self._on_reading_begins(line)
             elif isinstance(line, Reading):
                 self._on_reading(line, changes[line.number])
+        self._report_outside(record)
+
+    def _report_outside(self, record: Record) -> None:
+        for each in self.applied.lasting_differences(record):
+            if each.field == EXISTS:
+                difference = "still has its file" if each.value else "has no file"
+            else:
+                difference = (
+                    f"has {each.field} = {_format(each.value)} in its {each.source}, "
+                    f"but should have {_format(each.expected.value)}"
+                )
+            text = (
+                f"{each.shown.kind} {each.shown.name} {difference}: {self._reason(each.expected)}"
+            )
+            lines = (each.expected.since, each.shown, each.last_seen)
+            self.unapplied.append(counterexample(text, *lines, at_s=each.last_seen.at))
+        for address, (first, second) in self._addresses.duplicates.items():
+            text = f"vm {second.name} has the address {address}, but so has {first.name}"
+            self.violations["vm"].append(counterexample(text, first, second))
 
     def _on_arrival(self, request: Request) -> None:
         arrived = self._plan(request)
@@ -247,6 +278,12 @@ class Replay:
         model.touched.clear()
         for key in keys:
             self._compare(key, reading, [target for target in in_flux if target.has_object(key)])
+
+        def is_in_flux(key: Key) -> bool:
+            return any(target.has_object(key) for target in in_flux)
+
+        self.applied.on_reading(model, reading, self._shown, keys, is_in_flux)
+        self._addresses.on_reading(self._shown, keys, is_in_flux)
         model.open_kinds &= {each.kind for each in in_flux if each.name is None}
         if self._observer is not None:
             self._observer.on_reading(model, reading, changes, in_flux)

@@ -152,7 +152,9 @@ def _import(step: Step) -> Iterator[Effect]:
     settings.pop(EXISTS, None)
     if step.given_list("adapter_changes") or "adapters" in step.body:
         settings = {name: value for name, value in settings.items() if name in EXPORTED}
-    settings.pop("adapter.1.switch", None)
+    numbers = settings.get("adapter.numbers")
+    first = numbers[0] if isinstance(numbers, tuple) and numbers else "1"
+    settings.pop(f"adapter.{first}.switch", None)
     settings |= {name: step.body[name] for name in EXPORTED if name in step.body}
     settings |= {"memory_bytes": step.given("memory"), "name": step.given("name")}
     return create(key_of("vm", str(step.given("name"))), **settings)

@@ -26,6 +26,7 @@ from lab.verify.checker.model_steps import (
 from lab.verify.checker.record import Value
 
 NO_VLANS: Mapping[str, Value] = {"vlan_id": 0, "secondary_vlan_id": 0, "vlan_list": ""}
+CONNECTION = ("type", "net_adapter", "allow_management_os")
 
 
 def switch_prefix(name: Value) -> str:
@@ -128,10 +129,10 @@ def _switches(step: Step, node: Key, added: Value = None, removed: Value = None)
 
 def _switch_settings(step: Step, node: Key, prefix: str) -> Iterator[Effect]:
     """The type and the network imply each other, and decide whether the node has an adapter."""
-    if step.body.keys() & {"name", "type", "net_adapter", "allow_management_os"}:
+    if step.body.keys() & {"name", *CONNECTION}:
         yield from leave_open(node, f"{prefix}adapter.")
     if step.body.keys() & {"type", "net_adapter"}:
-        yield from leave_open(node, f"{prefix}type", f"{prefix}net_adapter")
+        yield from leave_open(node, *(prefix + name for name in CONNECTION))
     for name in step.body.keys() & set(SWITCH_SETTINGS):
         value = step.body[name]
         yield assign(node, prefix + name, name_key(str(value)) if name == "net_adapter" else value)

@@ -4,6 +4,7 @@ A virtual disk is an object of its own, named by its path. A VM's `disks` lists 
 `has_file` is true once the file must exist: that of a new disk of a VM is created at its start.
 """
 
+import posixpath
 import re
 from collections.abc import Iterator, Mapping, Sequence
 
@@ -270,22 +271,23 @@ def _move_storage(step: Step) -> Iterator[Effect]:
     """Every file keeps its path below the destination, unless the request gives it another."""
     vm = step.key("vm")
     home = _place(step, step.given("to"))
-    old_home = f"{step.known(vm, 'home')}/"
-    if home.endswith("/" + path_key(str(step.known(vm, "folder")))):
+    folder = path_key(str(step.known(vm, "folder")))
+    if home.endswith(f"/{folder}"):  # the destination becomes the VM's folder
         raise Unknown
     renamed = {
-        path_key(old): path_key(str(step.given(f"disk_paths.{old}")))
+        path_key(old): path_key(str(step.given(f"disk_paths.{old}"))).strip("/")
         for old in step.given_list("disk_paths")
     }
     disks = []
     for path in step.known_list(vm, "disks"):
-        is_local = ":" in path
-        if is_local and not path.startswith(old_home):  # it is not known where its own path begins
-            raise Unknown
-        below = path.removeprefix(old_home) if is_local else path.partition("/")[2]
+        below = path.partition("/")[2]
+        if ":" in path:  # only in the VM's folder is it known where its own path begins
+            below = f"{folder}/{posixpath.basename(path)}"
+            if path != f"{step.known(vm, 'home')}/{below}":
+                raise Unknown
         old = _vhd(step, path)
         new = ("vhd", f"{home}/{renamed.get(path, below)}")
-        if new == old or (is_local and ":" in home and home.count("/") != old_home.count("/") - 1):
+        if new == old:
             raise Unknown
         disks.append(new[1])
         yield from create(new, vm=vm[1], missing=False, has_file=True, **_content(step, old))

@@ -60,7 +60,7 @@ class LiveRecorder:
         self._workers = WorkerRecorder(self._on_worker_line, STEADY_OFFSET_S)
         self._causes = CauseRecorder(api, self._changes)
         self._records_causes = records_causes
-        self._objects = ObjectRecorder(api, self._causes.requests, write)
+        self._objects = ObjectRecorder(api, self._causes.requests, write, self._workers.spec_of)
         self._memory = MemoryReader(write)
         self._reads_memory = reads_memory
         self._api_recorder = ApiRecorder(api, self._changes, self._programs.votes, steady_time)

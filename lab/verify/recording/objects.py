@@ -14,7 +14,9 @@ from lab.process.clock import steady_time
 from lab.process.home import LabRecord
 from lab.process.procfs import Process, is_running
 from lab.verify.checker.model import KINDS, Key, key_of, name_key
+from lab.verify.checker.model_applied import APPLY_S, OVERLOADED_READINGS, differing_fields
 from lab.verify.checker.record import Line, Reading, Shown
+from lab.verify.recording.applied import FindSpec, in_files, in_workers, with_applied
 from lab.verify.recording.requests import RequestRecorder
 from lab.verify.recording.shown import Rows, shown_objects
 from protocol.event_ids import EventId
@@ -24,6 +26,7 @@ Data = Mapping[str, Any]
 Name = TypeVar("Name")
 
 TIMEOUT_S = 3.0
+RETRY_S = APPLY_S / (OVERLOADED_READINGS - 2)
 QUIET_INTERVAL_S = 3.0
 """How often the objects are read while no request arrives."""
 
@@ -57,7 +60,14 @@ class Source:
 
 
 class ObjectRecorder:
-    def __init__(self, api: Client, requests: RequestRecorder, write: Callable[[Line], None]):
+    def __init__(
+        self,
+        api: Client,
+        requests: RequestRecorder,
+        write: Callable[[Line], None],
+        find_spec: FindSpec,
+    ) -> None:
+        self._find_spec = find_spec
         self._api = api
         self._requests = requests
         self._write = write
@@ -67,6 +77,8 @@ class ObjectRecorder:
         self._newest_term = 0
         self._request_count = -1
         self._switch_changes = -1
+        self._reads_files = False
+        self._read_s = 0.0
         self._earliest_s = 0.0
         self._latest_s = 0.0
 
@@ -76,9 +88,16 @@ class ObjectRecorder:
             await self.read(lab)
 
     async def read_last(self, lab: LabRecord) -> None:
-        """Like `read`, with what is too costly for every reading."""
+        """Like `read`, with the switches and the files. Wait for a node that is behind the API."""
         self._switch_changes = -1
-        await self.read(lab)
+        self._reads_files = True
+        for _ in range(OVERLOADED_READINGS):
+            last_read_s = self._read_s
+            await self.read(lab)
+            if self._read_s == last_read_s or not any(map(_is_behind, self._shown.values())):
+                break
+            await asyncio.sleep(RETRY_S)
+        self._reads_files = False
 
     async def read(self, lab: LabRecord) -> None:
         """Record a reading, unless no leader with quorum gives a whole one."""
@@ -100,6 +119,9 @@ class ObjectRecorder:
             return
         switch_changes = self._requests.switch_changes
         rows = await self._read_rows(has_switches=switch_changes != self._switch_changes)
+        applied = [in_workers(rows, self._find_spec)]
+        if self._reads_files:
+            applied.append(await asyncio.to_thread(in_files, lab, rows))
         logs = await self._get_all({each: f"/log?id={int(each)}&limit=1" for each in REPLACEMENTS})
         if await self._leadership() != leadership:
             return
@@ -119,7 +141,8 @@ class ObjectRecorder:
         self._source = source
         self._newest_term = max(self._newest_term, source.term)
         self._switch_changes = switch_changes
-        self._write_changes(shown_objects(rows), at)
+        self._read_s = at
+        self._write_changes(with_applied(shown_objects(rows), *applied), at)
         self._write(Reading(at=at, began_s=began_s, continues=continues, kinds=KINDS))
 
     async def _leadership(self) -> tuple[str, int] | None:
@@ -173,3 +196,7 @@ class ObjectRecorder:
             if self._shown.get(key) != line:
                 self._write(replace(line, at=at))
         self._shown = now
+
+
+def _is_behind(line: Shown) -> bool:
+    return any(differing_fields(line, bool((line.applied or {}).get("file exists"))))

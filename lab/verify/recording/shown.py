@@ -106,7 +106,7 @@ def disk_path(disk: Data) -> str:
 def _shown_vhds(rows: Rows) -> Iterator[Shown]:
     """Those on a VM's own cluster disk are left out, because they come and go with that."""
     volumes = {volume["name"] for volume in rows.lists["/volumes"]}
-    opened = {disk_path(disk) for vm in rows.vms if vm["running"] for disk in vm["disks"]}
+    opened = {disk_path(disk) for vm in rows.vms if vm["state"] == "Online" for disk in vm["disks"]}
     for vhd in rows.lists["/vhds"]:
         if vhd["volume"] in volumes or ":" in vhd["volume"]:
             fields = {

@@ -2,6 +2,7 @@
 are dead or paused.
 """
 
+import contextlib
 import os
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
@@ -14,7 +15,8 @@ from lab.process.procfs import Process, Stat, run_queue_wait_s, stat
 from lab.verify.checker.record import Guest, Line, Span
 from lab.verify.recording.accesses import AccessRecorder, WrittenBlocks
 from lab.verify.recording.programs import process_state
-from protocol.names import Hold
+from protocol.errors import ProtocolError
+from protocol.names import Hold, VmSpec
 
 REFRESH_INTERVAL_S = 0.25
 """The interval at which an unchanged guest is written again, to update its steps and lease."""
@@ -72,6 +74,16 @@ class WorkerRecorder:
 
     def knows(self, process: Process) -> bool:
         return process in self._copies
+
+    def spec_of(self, vm: str, node: str, epoch: int) -> VmSpec | None:
+        """Return the specification that a worker has applied, if it is known and can be read."""
+        for copy in self._copies.values():
+            worker = copy.worker
+            is_wanted = (worker.vm, worker.node, worker.control.epoch) == (vm, node, epoch)
+            if is_wanted and worker.control.is_spec_applied:
+                with contextlib.suppress(OSError, ValueError, ProtocolError):  # being rewritten
+                    return worker.control.read_spec()
+        return None
 
     def sample(self, now_s: float, *, refresh: bool = False) -> None:
         """Write the guests that have changed, or with `refresh` all of them."""

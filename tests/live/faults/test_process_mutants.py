@@ -276,6 +276,28 @@ async def configure_and_rename(lab):
     await lab.run("vm", "rename", "vm", "db")
 
 
+async def configure_and_revert(lab):
+    await lab.create_vm("vm", volume="Volume1")
+    await watch_only_the_quorum(lab, for_s=2)
+    await lab.run("checkpoint", "create", "vm", "early")
+    await lab.run("vm", "set", "vm", "--processor-limit", "50")
+    await watch_only_the_quorum(lab, for_s=2)
+    await lab.run("checkpoint", "apply", "vm", "early")
+
+
+async def delete_a_vm_but_not_its_disk(lab):
+    await lab.create_vm("vm", volume="Volume1", **LEDGER)
+    await watch_only_the_quorum(lab, for_s=4)
+    await lab.run("vm", "stop", "vm")
+    await lab.run("vm", "delete", "vm", "--keep-disks")
+    await watch_only_the_quorum(lab, for_s=2)
+
+
+async def limit_a_running_vm(lab):
+    await lab.create_vm("vm")
+    await lab.run("vm", "set", "vm", "--processor-limit", "50")
+
+
 async def drain_with_possible_owners(lab):
     await lab.create_vm("vm", node="node1")
     await lab.run("resource", "set", "Virtual Machine vm", "PossibleOwners=node1,node3")
@@ -316,6 +338,8 @@ TOPOLOGIES = {
     drain_a_saved_vm: TOPOLOGY,
     save_a_ledger: TOPOLOGY,
     revert: TOPOLOGY,
+    configure_and_revert: TOPOLOGY,
+    delete_a_vm_but_not_its_disk: TOPOLOGY,
     kill: TOPOLOGY,
     freeze: TOPOLOGY.replace("delay: 500ms", "delay: 1s, threshold: 10"),
     move_storage: TOPOLOGY.replace("gateway: true", "gateway: true, rate: 50Mbit/s"),
@@ -358,6 +382,9 @@ CASES = [
     ("I43", mutants.take_a_paused_node_for_one_in_service, drain_with_nowhere_to_go),
     ("I44", mutants.reset_the_other_settings_of_a_changed_vm, configure_and_rename),
     ("I44", mutants.leave_the_group_behind_in_a_rename, configure_and_rename),
+    ("I44", mutants.keep_the_settings_in_a_revert, configure_and_revert),
+    ("I44", mutants.remove_the_kept_disks_with_their_folder, delete_a_vm_but_not_its_disk),
+    ("I44", mutants.confirm_a_change_without_applying_it, limit_a_running_vm),
     ("I45", mutants.take_every_node_for_a_possible_owner, drain_with_possible_owners),
     ("I45", mutants.ignore_anti_affinity_classes, drain_beside_a_classmate),
     ("I46", mutants.ignore_the_target_of_a_drain, drain_to_a_named_node),
