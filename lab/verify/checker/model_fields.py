@@ -139,7 +139,7 @@ EXEMPT: Mapping[str, Mapping[str, str]] = {
         "disk": "guid role",
         "switch": "node network",
         "quorum": "personality",
-        "migration networks": "banned effective of_hosts warnings warning",
+        "migration networks": "banned configured effective of_hosts warnings warning",
         "group": "name guid vm_guid type core preferred_owners failover_limit",
         "resource": """
             guid type group core depends_on possible_owners parameters maintenance disk_id
