@@ -440,19 +440,9 @@ def find_no_node_after_a_failure(ownership):
     ownership.preemption.choose = lambda *_: None
 
 
-@mutant_of("coordinator.status.nodes")
-def show_a_node_that_was_started_again_as_joining(nodes):
-    shown_state = nodes.shown_state
-    was_down = set()
-
-    def mutated(state, node):
-        shown = shown_state(state, node)
-        if shown is nodes.NodeState.DOWN and state.cache.vms:
-            was_down.add(node)
-        is_back = node in was_down and shown is nodes.NodeState.UP
-        return nodes.NodeState.JOINING if is_back else shown
-
-    nodes.shown_state = mutated
+@mutant_of("coordinator.migration.failback")
+def never_fail_back(failback):
+    failback.failback_target = lambda *_: None
 
 
 @mutant_of("coordinator.vms.checkpoints.configuration")

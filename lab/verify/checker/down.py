@@ -22,7 +22,7 @@ from lab.verify.checker.outside import (
     latest_faults,
     overload_during,
 )
-from lab.verify.checker.quiet import disturbance
+from lab.verify.checker.quiet import disturbance, has_stalled
 from lab.verify.checker.record import (
     Attempt,
     Event,
@@ -252,7 +252,11 @@ def _judge(record: Record, stop: Disruption, last: Guest | None) -> Evidence:
     since_s = max([stop.at_s, *_changes_s(record, vm), wait.until_s if wait else -math.inf])
     line = last or record.lines_of(Status)[-1]
     text = _describe(record, stop, wait)
-    evidence = overdue(record, vm, text, line, since_s, _bound_s(record, stop), at_s=stop.at_s)
+    is_refuted = wait is not None and bool(wait.refutation) and not wait.is_brief
+    bound_s = _bound_s(record, stop)
+    evidence = overdue(
+        record, vm, text, line, since_s, bound_s, stop.at_s, needs_work=not is_refuted
+    )
     is_isolated = stop.node in lost_nodes(record) and _may_be_kept(record, stop)
     return replace(evidence, is_pending=False) if is_isolated else evidence
 
@@ -306,15 +310,21 @@ def overdue(
     since_s: float,
     bound_s: float,
     at_s: float | None = None,
+    *,
+    needs_work: bool = True,
 ) -> Evidence:
-    """Judge an outage at the end of the record, whose last cause ended at `since_s`."""
+    """Judge an outage at the end of the record, whose last cause ended at `since_s`.
+
+    Without `needs_work` it awaits a mere decision, which only a stalled machine can hold up.
+    """
     end_s = record.lines[-1].at
     if end_s - since_s <= bound_s:
         reason = "the record ends before it is due"
         return _not_checked(name, reason, is_expected=True, is_pending=True)
     text = f"{text}, with a bound of {bound_s:.1f} s"
     is_late = end_s - since_s <= BOUND_FACTOR * bound_s
-    if overload := overload_during(record, (since_s, end_s), OVERLOAD_SHARE):
+    overload = overload_during(record, (since_s, end_s), OVERLOAD_SHARE)
+    if overload and (needs_work or has_stalled(record, (since_s, end_s))):
         return _not_checked(name, f"{text}, but {overload}", is_pending=is_late)
     if is_late:
         return _not_checked(name, f"{text}, but may only be late", is_pending=True)

@@ -124,7 +124,9 @@ def _failbacks(record: Record) -> Iterator[Evidence]:
             if is_back and not (obstacle(question) or any(keeps_soft_affinity(question))):
                 origin = describe_origin(record, policy.since)
                 text = f"{vm} is on {move.target}, but should have failed back to {node}: {origin}"
-                yield overdue(record, vm, text, policy.since, since_s, BOUNDS_S["failback"])
+                yield overdue(
+                    record, vm, text, policy.since, since_s, BOUNDS_S["failback"], needs_work=False
+                )
                 break
 
 

@@ -84,17 +84,14 @@ class Known:
 
     def on_request(self, model: Model, request: Request, targets: Sequence[Target]) -> None:
         ended_s = math.inf if request.operation in JOBS else request.ended_s or math.inf
+        is_creation = request.operation.startswith("create") and request.is_done
         for target in targets:
             keys: Iterable[Key] = [(target.kind, target.name or "")]
             if target.name is None:
                 keys = self._present[target.kind]
                 self._opened_s[target.kind] = max(self._opened_s[target.kind], ended_s)
             for key in keys:
-                if (
-                    request.operation.startswith("create")
-                    and request.is_done
-                    and target.field == EXISTS
-                ):
+                if is_creation and target.field == EXISTS:
                     self._created_s.setdefault(key, request.began_s)
                 for name in filter(target.has_field, _followed(key)):
                     self._settle(model, key, name, request.began_s)

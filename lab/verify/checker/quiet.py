@@ -48,7 +48,7 @@ def is_calm(record: Record, move: Move) -> bool:
     nodes = len(view.votes) if (view := record.view_at(at_s)) else 0
     if nodes < 3 or disturbance(record, move.during, but=(move.source, move.vm)):
         return False
-    if record.lines_of(Outside)[0].has_slow_links or _has_stalled(record, move.during):
+    if record.lines_of(Outside)[0].has_slow_links or has_stalled(record, move.during):
         return False
     has_volumes = any(line.volumes for line in record.lines_about(move.vm, Settings))
     for event in _changes(record):
@@ -70,7 +70,7 @@ def is_calm(record: Record, move: Move) -> bool:
     return True
 
 
-def _has_stalled(record: Record, during: Interval) -> bool:
+def has_stalled(record: Record, during: Interval) -> bool:
     """A node may then be without its lease. A high load alone takes none away."""
     around = (during[0] - SETTLE_S, during[1] + SETTLE_S)
     return any(

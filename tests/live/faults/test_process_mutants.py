@@ -325,10 +325,12 @@ async def kill_and_end_at_once(lab):
     await lab.fault("kill", "node2")
 
 
-async def stop_and_start_a_node(lab):
-    await lab.create_vm("vm", node="node1")
-    await lab.run("node", "stop", "node3")
-    await lab.run("node", "start", "node3", "--no-wait")
+async def bring_a_preferred_owner_back(lab):
+    await lab.create_vm("vm", node="node2")
+    await lab.run("group", "set", "vm", "PreferredOwners=node2", "AutoFailbackType=1")
+    async with await lab.fault("kill", "node2"):
+        await lab.expect(lambda now: now.vms["vm"].node != "node2")
+        await works(lab, "vm")
 
 
 TOPOLOGIES = {
@@ -402,7 +404,7 @@ CASES = [
     ("L20", mutants.leave_the_vms_off_when_the_cluster_starts, restart_the_cluster),
     ("L20", mutants.leave_a_guest_paused_after_a_checkpoint, take_a_checkpoint),
     ("L20", mutants.find_no_node_after_a_failure, kill_and_end_at_once),
-    ("L21", mutants.show_a_node_that_was_started_again_as_joining, stop_and_start_a_node),
+    ("L21", mutants.never_fail_back, bring_a_preferred_owner_back),
 ]
 
 
