@@ -39,6 +39,7 @@ from coordinator.store.rule_rows import Reservation, Waiting
 from coordinator.txn.state import LEAP_MAX, CoreState
 from coordinator.txn.writer import PART_ROWS, InternalPlan, VmControl, WriteSet
 from protocol.advice import advise
+from protocol.checkpoints.jobs import JobKind
 from protocol.names import Decision, Epoch, Incarnation, NodeName, NodeState, Outcome, VmName
 from protocol.units import format_size
 
@@ -325,7 +326,7 @@ def _start_or_wait(state: CoreState, vm: VmRow, remark: str = "") -> Placed:
     stays = is_cold_start(state) or vm.waiting_status in (Waiting.DEPENDENCIES, Waiting.TURN)
     if awaits_best_node(state, vm, stays):
         return vm, [], []
-    if (node := choose_node(state, vm, stays)) is not None:
+    if (node := choose_node(state, vm, stays) or _node_of_revert(state, vm)) is not None:
         row = assign_owner(state, vm, node)
         detail = placement_reason(state, vm, node, stays)
         log_entry = entries.group_coming_online(vm.name, node, row.epoch, f"{remark}{detail}")
@@ -347,6 +348,16 @@ def _start_or_wait(state: CoreState, vm: VmRow, remark: str = "") -> Placed:
     if cause and status is None and cause.rule.check is not placement_rules.is_in_service:
         reason = f"{reason}. {advice(cause.obstacle).removesuffix('.')}"
     return _wait(state, vm, reason, status, unplaced.kind)
+
+
+def _node_of_revert(state: CoreState, vm: VmRow) -> NodeName | None:
+    """A VM that was stopped to apply a checkpoint resumes on its node, though that is paused."""
+    last = vm.checkpoints.last
+    is_reverted = last is not None and last.kind is JobKind.APPLY and vm.spec.saved is not None
+    stays = state.cache.group(vm.name).move_to == vm.owner or not vm.clustered
+    if not (is_reverted and stays) or vm.reservation is Reservation.PREEMPTED:
+        return None
+    return vm.owner if Candidates(state, vm, Arrival.RESTART).accepts(vm.owner) else None
 
 
 def _wait(

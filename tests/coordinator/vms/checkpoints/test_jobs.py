@@ -277,6 +277,21 @@ def test_apply_is_refused_if_the_node_with_the_memory_is_paused():
     assert cluster.vm.checkpoints.job is None
 
 
+def test_vm_resumes_if_its_node_is_paused_during_an_apply():
+    cluster = Nodes(start=False)
+    cluster.ask(DeleteVm(SQL))
+    cluster.ask(CreateVm(SQL, spec(), "b", True, local=True))
+    cluster.finish(CreateCheckpoint(SQL, "one"))
+    cluster.ask(ApplyCheckpoint(SQL, "one"))
+    cluster.ask(PauseNode("b", drain=False))
+
+    cluster.finish()
+    cluster.finish()
+
+    assert cluster.vm.live
+    assert cluster.vm.owner == "b"
+
+
 def test_apply_on_a_paused_node_needs_another_that_can_resume_the_vm(cluster):
     cluster.ask(PauseNode(cluster.vm.owner, drain=False))
     cluster.ask(ApplyCheckpoint(SQL, "one"))
