@@ -93,8 +93,8 @@ class Whereabouts:
 
         self._positions: dict[int, int] = {}
         self._attempts: defaultdict[str, dict[int, Attempt]] = defaultdict(dict)
-        for line in record.lines_of(Attempt):
-            self._attempts[line.vm][line.attempt] = line
+        for attempt in record.lines_of(Attempt):
+            self._attempts[attempt.vm][attempt.attempt] = attempt
         latest = (line for lines in self._attempts.values() for line in lines.values())
         self._by_start = sorted(latest, key=lambda line: line.began_s)
         ends_s = (line.ended_s or math.inf for line in self._by_start)

@@ -57,7 +57,8 @@ class NodeStates:
         events = record.events(
             EventId.NODE_QUARANTINED, EventId.QUARANTINE_ENDED, EventId.DATABASE_RESTORED
         )
-        for line in sorted([*accepted_requests(record), *events], key=asked_s):
+        lines: list[Request | Event] = [*accepted_requests(record), *events]
+        for line in sorted(lines, key=asked_s):
             if isinstance(line, Request):
                 self._on_request(line)
             else:

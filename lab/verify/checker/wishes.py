@@ -93,7 +93,7 @@ def _found(_record: Record) -> dict[str, list[Wish]]:
 @once_per_record
 def _requests_by_vm(record: Record) -> dict[str | None, list[Request]]:
     """Those under None may concern any VM."""
-    requests = defaultdict(list)
+    requests: dict[str | None, list[Request]] = defaultdict(list)
     for request in accepted_requests(record):
         if request.vm is not None and request.operation not in FOR_MANY_VMS:
             requests[request.vm].append(request)

@@ -62,6 +62,14 @@ CASES = {
     ),
     "stop that has failed": (boots_again(asked("stopVm")), UNCHECKED),
     "start that overlaps": (boots_again(STOP, done("startVm", at=49, ended_s=50)), UNCHECKED),
+    "off from the start": (
+        [Settings(at=-1, vm="vm1", is_off=True), *guest("node1", 51, 60)],
+        BROKEN,
+    ),
+    "idle guest is started": (
+        [STOP, logged(1204, at=50), logged(1200, at=55), logged(1201, at=56)],
+        BROKEN,
+    ),
     "created off": ([*guest("node1", 51, 60), done("createVm")], BROKEN),
     "created on": ([*guest("node1", 51, 60), done("createVm", "vm1", "start")], UNCHECKED),
     "offline before the reply": (
