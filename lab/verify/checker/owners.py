@@ -1,6 +1,6 @@
 """Rules on ownership and leadership: I2, I8 and I11."""
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator
 
 from lab.verify.checker.evidence import Evidence, evidence_on
@@ -45,10 +45,19 @@ def check_volume_epochs(record: Record) -> Iterator[Evidence]:
 
 def _stored_claims(record: Record, kind: str) -> defaultdict[str, list[Claim]]:
     claims: defaultdict[str, list[Claim]] = defaultdict(list)
-    for line in record.lines_of(Owner):
-        if line.kind == kind:
-            claims[line.name].append((_epoch(line.name, line.epoch), line.node, line))
+    lines = [line for line in record.lines_of(Owner) if line.kind == kind]
+    names = _names_of_disks(lines)
+    for line in lines:
+        name = line.name if line.disk is None else names[line.disk]
+        claims[name].append((_epoch(name, line.epoch), line.node, line))
     return claims
+
+
+def _names_of_disks(lines: Iterable[Owner]) -> dict[str, str]:
+    """Name each volume as it was last named, with its disk's id if two have had that name."""
+    last = {line.disk: line.name for line in lines if line.disk is not None}
+    counts = Counter(last.values())
+    return {disk: f"{name} ({disk})" if counts[name] > 1 else name for disk, name in last.items()}
 
 
 def _check_epochs(claims_by_name: dict[str, list[Claim]]) -> Iterator[Evidence]:

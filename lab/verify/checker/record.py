@@ -126,6 +126,8 @@ class Owner(Line):
     node: str
     epoch: int
     life: str | None = None
+    disk: str | None = None
+    """The id of a volume's disk. Its name can change, and can go to another volume."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -1,10 +1,13 @@
 """Rules that recount votes from the state stored by nodes and the witness: I7 and I18."""
 
-from collections.abc import Iterator
+import itertools
+import math
+from collections.abc import Callable, Iterator
 
 from lab.verify.checker.evidence import Evidence, evidence_on
 from lab.verify.checker.finding import Counterexample, NotCheckable, counterexample
 from lab.verify.checker.record import Line, Program, Record, View, Witness
+from protocol.event_ids import EventId
 
 StoredStates = dict[str, Program | Witness]
 """The last observed stored state of each node and witness."""
@@ -14,6 +17,10 @@ def check_view_quorum(record: Record) -> Iterator[Evidence]:
     """I7: a view is committed only with a majority in its own vote configuration and in the
     previous one, unless it was forced.
     """
+    return _in_each_cluster(record, _check_view_quorum)
+
+
+def _check_view_quorum(record: Record) -> Iterator[Evidence]:
     before: View | None = None
     for view in _committed_views(record):
         disks = _stored_states(record, view.at + record.lab.late_s)
@@ -33,6 +40,10 @@ def check_views_remembered(record: Record) -> Iterator[Evidence]:
 
     A node that has lost its state does not count: it has no view and must ask for one.
     """
+    return _in_each_cluster(record, _check_views_remembered)
+
+
+def _check_views_remembered(record: Record) -> Iterator[Evidence]:
     committed = {view.number: view for view in _committed_views(record)}
     disks: StoredStates = {}
     newest: View | None = None
@@ -53,6 +64,23 @@ def check_views_remembered(record: Record) -> Iterator[Evidence]:
             violations[newest.view] = counterexample(text, newest, *behind.values())
     if examined:
         yield evidence_on("the cluster", len(examined), "views", violations.values())
+
+
+def _in_each_cluster(
+    record: Record, rule: Callable[[Record], Iterator[Evidence]]
+) -> Iterator[Evidence]:
+    """A cluster that is formed in the place of a removed one counts its views from 1 again."""
+    formed_s = [event.at for event in record.events(EventId.CLUSTER_FORMED)]
+    spans = list(itertools.pairwise([-math.inf, *formed_s, math.inf]))
+    reasons = []
+    for from_s, until_s in spans:
+        lines = (each for each in record.lines if from_s <= each.at < until_s)
+        try:
+            yield from rule(Record((record.lab, *lines)))
+        except NotCheckable as reason:
+            reasons.append(reason)
+    if len(reasons) == len(spans):
+        raise reasons[-1]
 
 
 def _committed_views(record: Record) -> list[View]:

@@ -176,7 +176,7 @@ class ApiRecorder:
 
     def _record_owner(self, kind: Literal["vm", "volume"], row: Data, at: float) -> None:
         name, node, epoch = row["name"], row["owner"], row["epoch"]
-        owner = Owner(at=at, kind=kind, name=name, node=node, epoch=epoch)
+        owner = Owner(at=at, kind=kind, name=name, node=node, epoch=epoch, disk=row.get("disk_id"))
         self._changes.write_if_changed(f"{kind}/{name}", owner)
 
     def _record_attempt(self, row: AttemptData) -> None:

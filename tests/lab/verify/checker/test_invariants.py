@@ -285,3 +285,20 @@ def test_idle_vm_is_named_but_leaves_the_check_conclusive():
 
 def test_stray_copy_is_found_long_after_a_migration():
     assert verdict("L6", [*CASES["L6"][0], *moved(2.0, 4.0)]) is Verdict.BROKEN
+
+
+@pytest.mark.parametrize("identity", ["I7", "I18"])
+def test_cluster_that_is_formed_again_counts_its_views_anew(identity):
+    first = [*knows(1.0, 5), view(2.0, 5), *knows(4.0, 0)]
+    second = [Event(at=5.0, id=1061), *knows(6.0, 1), view(7.0, 1), *knows(9.0, 1)]
+
+    assert verdict(identity, [*first, *second]) is Verdict.KEPT
+
+
+def test_volume_is_known_by_its_disk_when_its_name_goes_to_another():
+    removed = owner(1.0, "node1", 7, "Volume1", kind="volume", disk="a")
+    added = owner(2.0, "node2", 1, "Volume1", kind="volume", disk="b")
+    renamed = owner(3.0, "node2", 7, "Data", kind="volume", disk="a")
+
+    assert verdict("I11", [removed, added]) is Verdict.KEPT
+    assert verdict("I11", [removed, added, renamed]) is Verdict.BROKEN
