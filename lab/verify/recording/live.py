@@ -33,7 +33,9 @@ FORK_INTERVAL_S = 0.03
 
 DISCOVERY_INTERVAL_S = 0.2
 POLL_INTERVAL_S = 0.5
-READ_CHECK_S = 0.25
+READ_CHECK_S = 0.03
+"""How soon a reply is noticed, after which the objects are read."""
+
 CATCH_UP_TIMEOUT_S = 2.0
 
 FORK_SETTLE_S = 0.5
@@ -102,6 +104,8 @@ class LiveRecorder:
         """Bring the record up to the present, and return the line that would end it now."""
         await self._poll_leader()
         await self._sample_everything()
+        if self._records_causes and self.has_leader:
+            await self._objects.read_if_changed(self.lab)
         return End(at=steady_time())
 
     async def read_back(self) -> None:

@@ -75,16 +75,23 @@ class ObjectRecorder:
         self._shown: dict[Key, Shown] = {}
         self._source: Source | None = None
         self._newest_term = 0
-        self._request_count = -1
         self._switch_changes = -1
         self._reads_files = False
         self._read_s = 0.0
+        self._replies = -1
         self._earliest_s = 0.0
         self._latest_s = 0.0
 
     async def read_if_due(self, lab: LabRecord) -> None:
-        has_news = self._requests.count != self._request_count
-        if steady_time() >= (self._earliest_s if has_news else self._latest_s):
+        if steady_time() >= self._latest_s:
+            await self.read(lab)
+        elif steady_time() >= self._earliest_s:
+            await self.read_if_changed(lab)
+
+    async def read_if_changed(self, lab: LabRecord) -> None:
+        """Record a reading if a request has been answered since the last one began."""
+        self._requests.read_journals()
+        if self._requests.replies != self._replies:
             await self.read(lab)
 
     async def read_last(self, lab: LabRecord) -> None:
@@ -103,12 +110,12 @@ class ObjectRecorder:
         """Record a reading, unless no leader with quorum gives a whole one."""
         async with self._lock:
             self._requests.sample(lab)
-            count = self._requests.count
+            replies = self._requests.replies
             began_s = steady_time()
             with contextlib.suppress(CliError, TimeoutError):
                 async with timeouts.timeout(TIMEOUT_S):
                     await self._read(lab, began_s)
-            self._request_count = count
+            self._replies = replies
             rest_s = min(steady_time() - began_s, 1.0) / TIME_SHARE
             self._earliest_s = began_s + rest_s
             self._latest_s = began_s + max(rest_s, QUIET_INTERVAL_S)

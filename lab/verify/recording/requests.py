@@ -54,6 +54,7 @@ class RequestRecorder:
 
         self._current = set[tuple[Process, int]]()
         self.count = 0
+        self.replies = 0
         self.property_changes = 0
         self.switch_changes = 0
         self.checkpointed = set[str]()
@@ -77,6 +78,11 @@ class RequestRecorder:
     def sample(self, lab: LabRecord) -> bool:
         """Return whether the journal of every running coordinator was read."""
         is_complete = self.open_journals(lab)
+        self.read_journals()
+        return is_complete
+
+    def read_journals(self) -> None:
+        """Read on in the journals that are open, which costs far less than looking for them."""
         for key, journal in list(self._journals.items()):
             *entries, unfinished = journal.read().split(b"\n")
             journal.seek(-len(unfinished), os.SEEK_CUR)
@@ -84,7 +90,6 @@ class RequestRecorder:
                 self._record(key[0], json.loads(entry))
             if key not in self._current:
                 self._journals.pop(key).close()
-        return is_complete
 
     def close(self) -> None:
         while self._journals:
@@ -109,6 +114,7 @@ class RequestRecorder:
         )
         if request.began_s > self._from_s:
             self.count += 1
+            self.replies += request.ended_s is not None
             self.property_changes += request.operation == "setProperties"
             self.switch_changes += bool(re.search("Switch|HostAdapter", request.operation))
             if "Checkpoint" in request.operation:
