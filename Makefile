@@ -33,7 +33,7 @@ COMPILE := $(VENV)/bin/python -W ignore -m compileall -qq -j 0
 PYTEST := PYTHONDONTWRITEBYTECODE= $(VENV)/bin/python -m pytest -q --dist loadfile --no-loadscope-reorder --max-worker-restart=0
 
 .PHONY: help help-all bytecode setup setup-extended demo demo-linux test test-sample test-extended test-all test-pythons test-fast check check-types docs sim chaos chaos-storage explore fuzz bench \
-	traces trace-accuracy bench-setup linux-faults linux-migrations kvm-test console-commands help-examples install-test links model sequences mutants rehearsal-runs rehearse-mutants soak clean compose-up compose-demo compose-test compose-down
+	traces trace-accuracy bench-setup linux-faults linux-migrations kvm-test console-commands help-examples install-test links model sequences requests mutants rehearsal-runs rehearse-mutants soak clean compose-up compose-demo compose-test compose-down
 
 ##@ Get started
 
@@ -158,8 +158,12 @@ model: $(INSTALLED) bytecode ## take STEPS (5,000) random steps through the life
 		--dist load --maxschedchunk 1 tests/live/model/test_random_steps.py
 
 sequences: $(INSTALLED) bytecode ## take STEPS (3,000) random commands without pauses, and read once after each
-	@HVLAB_MODEL_STEPS=$(or $(STEPS),3000) HVLAB_MODEL_SEED=$(SEED) HVLAB_MODEL_CHECK=$(CHECK) $(VENV)/bin/python -m pytest -v -n 3 \
+	@HVLAB_MODEL_STEPS=$(or $(STEPS),3000) HVLAB_MODEL_SEED=$(SEED) $(VENV)/bin/python -m pytest -v -n 3 \
 		--dist load --maxschedchunk 1 tests/live/model/test_sequences.py
+
+requests: $(INSTALLED) bytecode ## send STEPS (3,000) random requests of all write operations, and compare the cluster with the checker's model
+	@HVLAB_MODEL_STEPS=$(or $(STEPS),3000) HVLAB_MODEL_SEED=$(SEED) $(VENV)/bin/python -m pytest -v -n 3 \
+		--dist load --maxschedchunk 1 tests/live/model/test_random_requests.py
 
 mutants: $(INSTALLED) bytecode ## plant a bug for each invariant in real processes, and see that a checked test catches it
 	@$(VENV)/bin/python -m pytest -v -n 3 --dist load --maxschedchunk 1 tests/live/faults/test_process_mutants.py

@@ -162,20 +162,25 @@ def _read_manifest(session: Session, folder: str) -> dict[str, Any]:
         file = session.find_manifest(folder)
         manifest = parse_json(session.read(file))
         check_format(manifest, f"The export {folder}", EXPORT_FORMAT)
-        _check_complete(manifest)
-        body = {field: manifest[field] for field in MANIFEST_FIELDS}
-        body |= {"name": manifest["name"], "memory": manifest["memory_bytes"]}
-        body["switch"] = manifest["switch"] or None
-        body |= _stored_settings(manifest) | {"hardware": manifest.get("hardware")}
-        if guest := manifest.get("guest"):
-            body |= {"guest": "linux", "workload": None}
-            body |= {key: value for key, value in dict(guest).items() if value}
+        return import_fields(manifest)
     except Refused as exc:
         raise UsageError(exc.message) from exc
     except (OSError, ValueError, KeyError, TypeError) as exc:
         raise UsageError(
             f"{folder} is not an exported VM: cannot read {file} ({getattr(exc, 'strerror', exc)})"
         ) from exc
+
+
+def import_fields(manifest: Data) -> dict[str, Any]:
+    """Return the fields of the request that imports the VM of this manifest."""
+    _check_complete(manifest)
+    body = {field: manifest[field] for field in MANIFEST_FIELDS}
+    body |= {"name": manifest["name"], "memory": manifest["memory_bytes"]}
+    body["switch"] = manifest["switch"] or None
+    body |= _stored_settings(manifest) | {"hardware": manifest.get("hardware")}
+    if guest := manifest.get("guest"):
+        body |= {"guest": "linux", "workload": None}
+        body |= {key: value for key, value in dict(guest).items() if value}
     return body
 
 

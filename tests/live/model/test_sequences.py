@@ -9,9 +9,6 @@ from tests.live.model.sequences.walk import Setup, walking
 
 STEPS = int(os.environ.get("HVLAB_MODEL_STEPS", "60"))
 SEED = int(os.environ.get("HVLAB_MODEL_SEED") or "1")
-CHECK = os.environ.get("HVLAB_MODEL_CHECK") == "1"
-"""Whether the invariant checker watches the labs."""
-
 REPLAYS_MAX = int(os.environ.get("HVLAB_MODEL_REPLAYS", "12"))
 """How many labs may be started to shrink a finding."""
 
@@ -25,7 +22,7 @@ LABS = [
 
 @pytest.mark.parametrize(("seed", "steps"), LABS)
 async def test_what_a_command_reports_holds_in_the_next_read(tmp_path, seed, steps):
-    setup = Setup.of_seed(seed, check=CHECK)
+    setup = Setup.of_seed(seed, check=True)
     async with walking(tmp_path / "walk", setup) as walk:
         await walk.take_random_steps(seed, steps)
     for finding in walk.findings:

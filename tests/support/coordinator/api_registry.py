@@ -2,6 +2,11 @@
 
 from typing import Any
 
+from coordinator.eventlog.io.event_stream import EventStream
+from coordinator.io.api.registry import Handlers, routes
+from protocol.names import Timing
+from tests.coordinator.store.instant_store import InstantStore
+
 
 class Nobody:
     """A stub backend that must not be called; these tests only list routes."""
@@ -14,3 +19,7 @@ class Nobody:
 
     async def serve(self, link: Any) -> None:
         raise AssertionError("nobody is asked")
+
+
+def all_routes():
+    return routes(Handlers(Nobody(), EventStream(InstantStore(), Nobody().snapshot), Timing()))
