@@ -35,6 +35,7 @@ MODELLED_FIELDS = {
     *("path", "to", "into", "size", "kind", "parent", "folder", "storage", "disk", "disk_kind"),
     *("controller_type", "controller_number", "controller_location", "adapters"),
     *("disk_image", "container_image", "mac_minimum", "mac_maximum", "node", "mode"),
+    *("volume", "iso", "ha"),
 }
 """What the checker's model needs. A field that may hold a secret, such as `env`, is never here."""
 

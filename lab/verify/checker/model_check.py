@@ -210,12 +210,23 @@ class Replay:
         """Look ahead to the first reading that shows how the request's job has ended."""
         body = request.body or {}
         key = key_of("vm", request.subject or str(body.get("name")))
-        for job in (f"{name} {body.get(f'reply.{name}')}" for name in JOB_TYPES):
+        jobs = [f"{name} {body[f'reply.{name}']}" for name in JOB_TYPES if f"reply.{name}" in body]
+        if request.operation == "migrateVm" and "storage" in body:
+            jobs = self._next_move(key)
+        for job in jobs:
             lines = self._outcomes.get((key, job), [])
             first = bisect_left(lines, request.began_s, key=lambda line: line.at)
             if first < len(lines):
                 return (lines[first].jobs or {})[job]
         return None
+
+    def _next_move(self, key: Key) -> list[str]:
+        """A migration's reply lacks the number of its storage move, but a VM counts its moves."""
+        if key not in self._shown or self._is_busy(key) or key in (job.key for job in self._jobs):
+            return []
+        ended = [job.partition(" ") for job in self._shown[key].jobs or ()]
+        last = max((int(number) for name, _, number in ended if name == "move"), default=0)
+        return [f"move {last + 1}"]
 
     def _contest(self, first: Pending, second: Pending) -> None:
         """Widen the effects of two concurrent requests where their order matters."""

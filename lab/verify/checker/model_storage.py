@@ -161,6 +161,12 @@ def create_vm_disks(step: Step) -> Iterator[Effect]:
         yield from assign_all(("vhd", path), {"kind": "differencing", "parent": parent})
 
 
+def create_vm_home(step: Step) -> Iterator[Effect]:
+    volume = step.key("volume", str(step.given("volume")))
+    home = path_key(str(step.known(volume, "name")))
+    yield assign(key_of("vm", str(step.given("name"))), "home", home)
+
+
 def delete_vm_disks(step: Step) -> Iterator[Effect]:
     """A disk that has a child stays."""
     vm = step.key("vm")
@@ -270,7 +276,7 @@ def _add_dvd(step: Step) -> Iterator[Effect]:
 def _move_storage(step: Step) -> Iterator[Effect]:
     """Every file keeps its path below the destination, unless the request gives it another."""
     vm = step.key("vm")
-    home = _place(step, step.given("to"))
+    home = _place(step, step.body.get("storage") or step.given("to"))
     folder = path_key(str(step.known(vm, "folder")))
     if home.endswith(f"/{folder}"):  # the destination becomes the VM's folder
         raise Unknown
@@ -364,6 +370,7 @@ def _of_drives(transition: Transition) -> Transition:
 
 
 _ANY_PLACE = all_of(opens("vm", "home", "folder", "disks"), ANY_FILE)
+_MOVE_STORAGE = as_job(_move_storage, _ANY_PLACE, if_failed=FILES_COME_AND_GO)
 _ANY_MAINTENANCE = all_of(opens_all("disk", "maintenance"), opens_all("volume", "maintenance"))
 _ANY_VOLUME = all_of(opens_all("volume", ""), opens_all("disk", "volume", "maintenance"), ANY_FILE)
 
@@ -388,8 +395,8 @@ STORAGE_TRANSITIONS: Mapping[str, Transition] = {
     "removeScsiController": opens(
         "vm", "scsi_controllers", "disk_slots", "dvd_slots", "boot_order"
     ),
-    "moveStorage": as_job(_move_storage, _ANY_PLACE, if_failed=FILES_COME_AND_GO),
-    "migrateVm": if_given("storage", all_of(_ANY_PLACE, awaits("vm"))),
+    "moveStorage": _MOVE_STORAGE,
+    "migrateVm": if_given("storage", _MOVE_STORAGE),
     "addDisk": exactly(_add_cluster_disk, opens_all("disk", EXISTS)),
     "removeDisk": all_of(opens("disk", ""), awaits("disk")),
     "maintainDisk": exactly(_maintain, _ANY_MAINTENANCE),

@@ -36,10 +36,12 @@ from lab.verify.checker.model_storage import (
     FILES_COME_AND_GO,
     STORAGE_TRANSITIONS,
     create_vm_disks,
+    create_vm_home,
     delete_vm_disks,
     rename_disk,
     rename_vm_of_disks,
 )
+from lab.verify.checker.record import Value
 
 RULE_KINDS = ("affinity rule", "group set")
 NODE_LISTS = ("preferredowners", "possibleowners")
@@ -81,10 +83,19 @@ def _rename_vm(step: Step) -> Iterator[Effect]:
         yield from delete(old)
 
 
-def _name_resources(step: Step) -> Iterator[Effect]:
-    vm = str(step.given("name"))
+def _new_vm(step: Step) -> Iterator[Effect]:
+    """It inherits nothing from an earlier VM of its name."""
+    name = str(step.given("name"))
+    vm = key_of("vm", name)
+    blank: dict[str, Value] = dict.fromkeys((*OWNER_LISTS, "group.antiaffinityclassnames"), ())
+    blank |= {"group.priority": 2000, "notes": "", "tags": "", "checkpoints": ()}
+    yield from (assign(vm, field, blank[field]) for field in blank.keys() - step.body.keys())
     for part, resource_type in RESOURCES.items():
-        yield assign(key_of("vm", vm), f"{part}.name", f"{resource_type} {vm}")
+        yield assign(vm, f"{part}.name", f"{resource_type} {name}")
+    if step.body.get("ha") is False:
+        yield assign(vm, "clustered", False)
+    if "iso" in step.body:
+        yield assign(vm, "dvds", (str(step.body["iso"]),))
 
 
 def _assign_settings(step: Step, vm: str | None, prefix: str) -> Iterator[Effect]:
@@ -248,7 +259,8 @@ TRANSITIONS: Mapping[str, Transition] = {
     **NETWORK_TRANSITIONS,
     "createVm": all_of(
         creates("vm", *PLAIN_VM_SETTINGS, "seed", memory="memory_bytes"),
-        _name_resources,
+        _new_vm,
+        exactly(create_vm_home, always()),
         create_vm_adapters,
         exactly(create_vm_disks, ANY_FILE),
     ),

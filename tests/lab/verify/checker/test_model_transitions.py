@@ -144,6 +144,18 @@ CASES = {
         None,
     ),
     "move the storage": ([MOVE], MOVED, {SECOND: {}}, job("move 1")),
+    "migrate with the storage": (
+        [ask("migrateVm", to="n2", storage="V2", disk_paths=())],
+        MOVED,
+        {VM: {"disks": MOVED[VM]["disks"]}},
+        job("move 1"),
+    ),
+    "create a VM under an earlier name": (
+        [ask("createVm", "copy", name="copy", volume="V2")],
+        {COPY: {"name": "copy", "home": "v2", "group.Priority": 2000}},
+        {COPY: {"name": "copy", "home": "v2", "group.Priority": 0}},
+        None,
+    ),
     "fail to move the storage": ([MOVE], {VM: {}}, {VM: {"home": "v2"}}, job("move 1", "failed")),
     "delete a checkpoint": (
         [ask("deleteCheckpoint", checkpoint="EARLY", subtree=False, reply_job=1)],
