@@ -63,7 +63,7 @@ ETCD = "etcd"
 """The peer of etcd's rows in `rejected`."""
 
 JOURNAL = web.AppKey("journal", RequestJournal)
-CLUSTER_BASE = BASE + "/clusters/{cluster}"
+CLUSTER_BASE = BASE + "/clusters/{cluster:[^/]+}"  # a stored name may have braces
 NextHandler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 
 

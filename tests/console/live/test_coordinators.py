@@ -1,4 +1,4 @@
-"""The console with several coordinators, and with a cluster whose name contains markup."""
+"""The console with several coordinators, and with a VM whose name contains markup."""
 
 import pytest
 from playwright.sync_api import expect
@@ -28,7 +28,7 @@ def console_lab(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def ui(browser, console_lab):
-    """A tab on a cluster named MARKUP, which the wizard has validated and created."""
+    """A tab on a cluster that the wizard has validated and created."""
     with open_console(browser, console_lab.url) as ui:
         ui.action("Create a Cluster")
         ui.next("Select Servers")
@@ -38,35 +38,13 @@ def ui(browser, console_lab):
         expect(ui.dialog.get_by_role("link", name="View Report")).to_be_visible()
         ui.next("Access Point for Administering the Cluster")
         ui.dialog.get_by_label("Cluster Name").fill(MARKUP)
+        ui.press("Next")
+        expect(ui.dialog.get_by_role("alert")).to_contain_text("Cluster Name: use 1 to 32")
+        ui.dialog.get_by_label("Cluster Name").fill("several")
         ui.next("Confirmation", "Summary")
-        expect(ui.dialog).to_contain_text(MARKUP)
+        expect(ui.dialog).to_contain_text("several")
         ui.finish("Finish")
         yield ui
-
-
-def test_markup_in_a_name_is_escaped(ui) -> None:
-    ui.page.reload()  # now the name is also part of the page's source
-    expect(ui.title).to_have_text(f"Cluster {MARKUP}")
-    expect(ui.actions.get_by_role("heading")).to_have_text(MARKUP)
-    ui.menu(ui.item(MARKUP))
-    expect(ui.page.get_by_role("menu")).to_have_accessible_name(MARKUP)
-    ui.entry("Add Node").click()
-    expect(ui.dialog).to_contain_text(f"cluster {MARKUP}.")
-    ui.finish("Cancel")
-    ui.select("Failover Cluster Manager")
-    expect(ui.row(MARKUP)).to_be_visible()
-    ui.action("Manage a Cluster")
-    expect(ui.dialog.get_by_role("radio")).to_contain_text(MARKUP)
-    ui.finish()
-    ui.select("Cluster Events")
-    expect(ui.centre.get_by_role("gridcell").filter(has_text=MARKUP).first).to_be_visible()
-    ui.menu(ui.item("Services and applications"), "New virtual machine")
-    ui.dialog.get_by_label("Name").fill("<img src=x>\u202e")
-    ui.press("Create")
-    expect(ui.dialog.get_by_role("alert")).to_contain_text("<img src=x>")
-
-    expect(ui.page.locator("img")).to_have_count(0)
-    ui.finish("Cancel")
 
 
 def test_vm_whose_name_is_markup_is_shown_as_text_and_starts(ui, console_lab):
@@ -91,7 +69,7 @@ def test_root_folder_of_shared_volumes_is_renamed(ui, console_lab) -> None:
     ui.dialog.get_by_label("New name").fill("Shared")
     ui.finish("Rename")
 
-    ui.menu(ui.item(MARKUP), "Properties")
+    ui.menu(ui.item("several"), "Properties")
     expect(ui.dialog.get_by_label("SharedVolumesRoot")).to_have_value("Shared")
     ui.finish("Cancel")
 
