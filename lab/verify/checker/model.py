@@ -10,7 +10,6 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
 from lab.verify.checker.record import Line, Request, Value
-from protocol.naming import file_key
 
 Key = tuple[str, str]
 """An object's kind, and the key of its name."""
@@ -36,7 +35,9 @@ def key_of(kind: str, name: str) -> Key:
 
 def path_key(path: str) -> str:
     """Paths are compared without regard to the case of single letters."""
-    return file_key(path).lower()
+    if path.isascii():
+        return path.lower()
+    return "".join(each.upper() if len(each.upper()) == 1 else each for each in path).lower()
 
 
 @dataclass(frozen=True, slots=True)

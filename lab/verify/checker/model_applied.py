@@ -95,11 +95,11 @@ class AppliedCheck:
             if line is None or not line.applied or is_in_flux(key):
                 continue
             self.compared += len(line.applied)
-            for found in self._find(model, reading, key, line):
-                identity = (found.source, found.field, found.value, found.expected.value)
+            for seen in self._find(model, reading, key, line):
+                identity = (seen.source, seen.field, seen.value, seen.expected.value)
                 if identity not in before:
-                    self._differences.append(found)
-                difference = before.get(identity, found)
+                    self._differences.append(seen)
+                difference = before.get(identity, seen)
                 difference.last_seen = reading
                 difference.readings += 1
                 self._current.setdefault(key, {})[identity] = difference

@@ -236,9 +236,9 @@ class Replay:
                 reader.effects = reader.blind_effects
                 reader.reads = []
                 self._in_flux += reader.writes
-        for one, other in pairs:
-            sources = [Target(*each.source) for each in one.effects if isinstance(each, Copy)]
-            one.contested += _shared(other.writes, [*one.writes, *sources])
+        for pending, other in pairs:
+            sources = [Target(*each.source) for each in pending.effects if isinstance(each, Copy)]
+            pending.contested += _shared(other.writes, [*pending.writes, *sources])
 
     def _on_reply(self, request: Request) -> None:
         self._refused.pop(request.id, None)

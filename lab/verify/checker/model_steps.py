@@ -83,9 +83,9 @@ class Step:
         return matches.pop() if len(matches) == 1 else None
 
     def key(self, kind: str, name: str | None = None) -> Key:
-        if (found := self.find(kind, name)) is None:
+        if (name_in_model := self.find(kind, name)) is None:
             raise Unknown
-        return kind, found
+        return kind, name_in_model
 
     def known(self, key: Key, name: str) -> Value:
         model = self.model
