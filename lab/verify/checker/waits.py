@@ -129,7 +129,7 @@ def _has_no_place(record: Record, vm: str, wait: Wait) -> Wait:
     reading = known.read_after(since_s)
     if reading is None:
         return replace(wait, is_brief=True)
-    since_s = max([since_s, *(line.at for line in record.lines_of(Shown)[-1:])])
+    since_s = max(since_s, _last_new_fact_s(record))
     during = (max(since_s, reading.at), record.lines[-1].at)
     question = Question(record, vm, "", during, may_preempt=True)
     if (bar := unready_provider(question)) is not None:
@@ -148,6 +148,17 @@ def _has_no_place(record: Record, vm: str, wait: Wait) -> Wait:
         since_s = max(since_s, wait.event.at + (math.inf if delay_s is None else delay_s))
     refutation = f"the cluster says that {wait.reason}, but {free[0]} can take it"
     return replace(wait, until_s=min(wait.until_s, since_s), refutation=refutation)
+
+
+def _last_new_fact_s(record: Record) -> float:
+    """An object is also shown again if a reading has more of its fields than the one before."""
+    seen: dict[tuple[str, str], object] = {}
+    last_s = -math.inf
+    for line in record.lines_of(Shown):
+        if seen.get((line.kind, line.name), {}) != line.facts:
+            last_s = line.at
+        seen[line.kind, line.name] = line.facts
+    return last_s
 
 
 def _has_failed(record: Record, vm: str, wait: Wait) -> Wait:

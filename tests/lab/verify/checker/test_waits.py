@@ -7,7 +7,7 @@ import pytest
 from lab.commands.observers import safety_verdict
 from lab.verify.checker.invariants import is_pending
 from lab.verify.checker.record import Program, Shown, Status
-from tests.lab.verify.checker.clusters import MIB, UP, cluster, logged, properties, vm
+from tests.lab.verify.checker.clusters import MIB, UP, cluster, logged, node, properties, vm
 from tests.lab.verify.checker.lines import SETTINGS, done, guest, record
 
 
@@ -25,9 +25,9 @@ def crashed(*others):
     return [*guest("node1", 1, 50), status(50.5), logged(1069, 50.2, "node1"), *others]
 
 
-def fills(node, priority=2000):
+def fills(name, priority=2000):
     changes = {"memory_bytes": 100 * MIB, "group.Priority": priority}
-    return [vm(f"on-{node}", node, changes), logged(1201, 2.0, node, f"on-{node}")]
+    return [vm(f"on-{name}", name, changes), logged(1201, 2.0, name, f"on-{name}")]
 
 
 def volume(at, state):
@@ -66,6 +66,7 @@ OUTAGES = {
     "failback is off": (returns(policy=0), None),
     "no room": (lost(*FULL, NO_PLACE), "unchecked"),
     "room on a node": (lost(*fills("node2"), NO_PLACE), "violations"),
+    "node is read again": (lost(NO_PLACE, replace(node("node2"), at=200.0)), "violations"),
     "room by pre-emption": (lost(*LOW, NO_PLACE), "violations"),
     "pre-emption is off": (
         lost(*LOW, properties(MinimumNeverPreemptPriority=0), NO_PLACE),
