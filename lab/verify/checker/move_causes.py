@@ -73,11 +73,11 @@ def causes_of_moves(record: Record) -> dict[Move, list[Cause]]:
         while waiting and waiting[0].began_s <= move.during[1] + SKEW_S:
             unused[move.vm].append(waiting.popleft())
         requested = [_requested(record, each, move) for each in unused[move.vm]]
-        found = [cause for cause in requested if cause is not None]
-        causes[move] = [*found, *_other_causes(record, move)]
+        requested_causes = [cause for cause in requested if cause is not None]
+        causes[move] = [*requested_causes, *_other_causes(record, move)]
         if any(_may_be_for(request, move) for request in coming[None]):
             causes[move].append(UNKNOWN)
-        unused[move.vm] = _without_used(unused[move.vm], found, move)
+        unused[move.vm] = _without_used(unused[move.vm], requested_causes, move)
     return causes
 
 
@@ -117,11 +117,13 @@ def _is_job(request: Request) -> bool:
     return request.operation in ("applyCheckpoint", "moveStorage", "importVm")
 
 
-def _without_used(requests: list[Request], found: list[Cause], move: Move) -> list[Request]:
+def _without_used(
+    requests: list[Request], requested_causes: list[Cause], move: Move
+) -> list[Request]:
     """One that has had no effect stays a possible cause, unless the VM has started anew since."""
     fitting = [
         cause.request
-        for cause in found
+        for cause in requested_causes
         if cause.request is not None and cause.request.began_s <= move.during[0] + SKEW_S
         if cause.target in (None, move.target)
     ]

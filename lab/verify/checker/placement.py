@@ -61,8 +61,12 @@ def check_constraints(record: Record) -> Iterator[Evidence]:
     violations: defaultdict[str, list[Counterexample]] = defaultdict(list)
     for move in judged_moves(record):
         examined[move.vm] += 1
-        found = [*_broken_limits(record, move), *_better_node(record, move), *_early(record, move)]
-        violations[move.vm] += found[:1]
+        examples = [
+            *_broken_limits(record, move),
+            *_better_node(record, move),
+            *_early(record, move),
+        ]
+        violations[move.vm] += examples[:1]
     for event in record.events(EventId.GROUP_PREEMPTED):
         examined[str(event.vm)] += 1
         violations[str(event.vm)] += _unjust_preemption(record, event)

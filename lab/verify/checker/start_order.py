@@ -29,12 +29,12 @@ def _unready_providers(question: Question) -> Iterator[Bar]:
         return
 
     def with_providers(names: list[str]) -> set[str]:
-        found = set[str]()
+        reached = set[str]()
         while names:
-            if (name := names.pop()) not in found:
-                found.add(name)
+            if (name := names.pop()) not in reached:
+                reached.add(name)
                 names += providers.get(name) or ()
-        return found
+        return reached
 
     own = [name for name in sets if question.vm in (members[name] or ())]
     first = with_providers([name for name in sets if is_global[name]])

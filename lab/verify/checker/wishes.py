@@ -79,14 +79,14 @@ class Wish:
 
 def find_wishes(record: Record, vm: str) -> list[Wish]:
     """Return the wishes for a VM in order. One that runs has none before its first request."""
-    found = _found(record)
-    if vm not in found:
-        found[vm] = _fold(record, vm)
-    return found[vm]
+    by_vm = _wishes_by_vm(record)
+    if vm not in by_vm:
+        by_vm[vm] = _fold(record, vm)
+    return by_vm[vm]
 
 
 @once_per_record
-def _found(_record: Record) -> dict[str, list[Wish]]:
+def _wishes_by_vm(_record: Record) -> dict[str, list[Wish]]:
     return {}
 
 
