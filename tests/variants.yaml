@@ -41,6 +41,10 @@ tests/live/faults/test_process_mutants.py:
   - "!test_ordinary_test_catches_the_mutant[I9-*]"
   - "!test_ordinary_test_catches_the_mutant[I19-*]"
 
+# Bugs from other trackers measure the checker. CI runs the mutants above instead.
+tests/live/faults/test_tracker_mutants.py:
+  - "*"
+
 # `make console-commands` and `make help-examples` run these too.
 tests/console/live/test_shown_commands.py:
   - "*"

@@ -473,7 +473,9 @@ def confirm_a_change_without_applying_it(live_changes):
 def plant(mutant, folder, monkeypatch):
     """A lab with another PYTHONPATH shares no fork server with the labs of other tests."""
     (folder / "sitecustomize.py").write_text(
-        f"import {__name__} as mutants\nmutants.apply_on_import(mutants.{mutant.__name__})\n"
+        f"from {__name__} import apply_on_import\n"
+        f"from {mutant.__module__} import {mutant.__name__}\n"
+        f"apply_on_import({mutant.__name__})\n"
     )
     monkeypatch.setenv("PYTHONPATH", str(folder), prepend=os.pathsep)
 

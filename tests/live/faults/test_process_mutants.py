@@ -5,7 +5,6 @@
 
 import asyncio
 import contextlib
-import traceback
 
 import pytest
 
@@ -13,6 +12,7 @@ from hvlab import Lab, LabError
 from lab.verify.checker.invariants import INVARIANTS
 from tests.live.faults.checked_labs import LEDGER, TOPOLOGY, works
 from tests.support import process_mutants as mutants
+from tests.support.lab.checked_runs import failure_in_checked_lab, watch_only_the_quorum
 from tests.support.lab.checker_invariants import NEVER
 
 
@@ -187,10 +187,6 @@ async def crash_and_watch_only_the_quorum(lab):
     await works(lab, "vm")
     await lab.fault("kill-guest", "vm")
     await watch_only_the_quorum(lab)
-
-
-async def watch_only_the_quorum(lab, for_s=4):
-    await lab.expect_always(lambda now: now.has_quorum, for_s=for_s)
 
 
 async def migrate_a_paused_vm(lab):
@@ -409,13 +405,7 @@ CASES = [
 
 
 async def failure_of(test):
-    """Run a test in a checked lab, and return its error as pytest would show it."""
-    try:
-        async with Lab(topology=TOPOLOGIES.get(test), relay=True, check=True) as lab:
-            await test(lab)
-    except (AssertionError, LabError) as error:
-        return "".join(traceback.format_exception_only(error))
-    return ""
+    return await failure_in_checked_lab(test, TOPOLOGIES.get(test))
 
 
 def test_every_invariant_has_a_mutant():
