@@ -112,7 +112,7 @@ check-types: $(INSTALLED)
 	$(VENV)/bin/mypy --num-workers 2
 	$(VENV)/bin/mypy docs/examples/failures
 
-docs: $(INSTALLED) ## regenerate the types of settings and options, the command reference, the state diagrams and the cmdlet tables
+docs: $(INSTALLED) ## regenerate the types of settings and options, the command reference, the state diagrams and the look-up tables
 	$(VENV)/bin/python -m tests.support.setting_types
 	$(VENV)/bin/python -m tests.support.option_types
 	$(VENV)/bin/python -m tests.support.command_index
@@ -120,6 +120,7 @@ docs: $(INSTALLED) ## regenerate the types of settings and options, the command 
 	$(VENV)/bin/python -m lab.manual.fabric_reference docs/concepts/networks.md
 	$(VENV)/bin/python -m lab.incidents.library docs/reference/incidents.md
 	$(VENV)/bin/python -m lab.manual.diagrams docs/internals/state-machines.md
+	$(VENV)/bin/python -m tests.support.api_tables
 	$(VENV)/bin/python -m tests.support.catalogue
 
 ##@ Long test runs

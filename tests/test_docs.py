@@ -17,7 +17,7 @@ import cli.errors
 from lab.__main__ import program
 from lab.manual import command_reference, diagrams
 from lab.verify.checker import invariants, record
-from tests.support import command_index
+from tests.support import api_tables, command_index
 
 ROOT = Path(__file__).parent.parent
 PACKAGES = (
@@ -78,6 +78,21 @@ def test_every_diagram_is_shown() -> None:
     shown = [block[2] for block in diagrams.BLOCK.finditer(STATE_MACHINES.read_text())]
 
     assert sorted(shown) == sorted(diagrams.DIAGRAMS)
+
+
+@pytest.mark.parametrize("page", api_tables.PAGES, ids=relative)
+def test_tables_of_events_operations_and_errors_are_up_to_date(page: Path) -> None:
+    text = page.read_text()
+
+    assert text == api_tables.regenerate(text), "run make docs"
+
+
+def test_every_generated_table_is_shown() -> None:
+    text = "".join(page.read_text() for page in api_tables.PAGES)
+
+    shown = [block[2] for block in api_tables.BLOCK.finditer(text)]
+
+    assert sorted(shown) == sorted(api_tables.TABLES)
 
 
 def test_command_index_is_up_to_date() -> None:

@@ -1,5 +1,4 @@
 import inspect
-import re
 from collections.abc import Iterator
 from types import ModuleType
 from typing import get_args, get_origin, get_type_hints
@@ -10,7 +9,7 @@ from protocol.event_ids import EventId
 from protocol.names import AttemptId, Member, NodeName, Term, VmDisk, VmName, VoteConfig
 from tests.coordinator.driver import formed, with_vm
 from tests.coordinator.plan_harness import member
-from tests.support.coordinator.eventlog_entries import ROOT, raised
+from tests.support.coordinator.eventlog_entries import raised
 
 FIELDS = {
     "at", "id", "level", "node", "group", "text", "term", "epoch", "incarnation", "vm", "attempt",
@@ -21,7 +20,6 @@ SAMPLES = {str: "because", int: 3, float: 1.0, bool: True, VoteConfig: VOTES, Me
 SAMPLES[MemoryFate] = MemoryFate.LOST
 SAMPLES[VmDisk] = VmDisk(volume="Volume1", path="a.vhd", size_bytes=2**20)
 SAMPLES[LogEntry] = entries.space_available("The store")
-DOCUMENT = ROOT / "docs/reference/events.md"
 
 
 def made(module: ModuleType) -> Iterator[LogEntry]:
@@ -58,13 +56,6 @@ def test_every_log_entry_has_known_level_and_well_formed_text() -> None:
         assert note.text.strip() == note.text, note
         assert note.text[-1] in ".e", note
         assert note.id > 0
-
-
-def test_documented_event_ids_and_levels_match_the_code() -> None:
-    rows = re.findall(r"^\| (\d+) \| (\w+) \| (.+) \|$", DOCUMENT.read_text(), re.MULTILINE)
-
-    assert len(rows) == len({number for number, _, _ in rows}), "an id has two rows"
-    assert {int(number): {level} for number, level, _ in rows} == raised()
 
 
 def test_declared_event_ids_are_those_that_are_logged() -> None:
