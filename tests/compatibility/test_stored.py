@@ -404,7 +404,10 @@ def test_run_record_with_readings_is_read_whole_and_judged(tmp_path):
     before = [json.loads(line, parse_float=read_number) for line in text]
     now = [json.loads(serialize_line(line), parse_float=read_number) for line in record.lines]
     assert_kept(leaves(before), leaves(now))
-    assert overall_verdict(check_fields(record)) is Verdict.KEPT
+    *compared, lacking = check_fields(record)
+    assert overall_verdict(compared) is Verdict.KEPT
+    assert lacking.subject == "the disks, checkpoints and switches"
+    assert lacking.verdict is Verdict.NOT_JUDGED
 
 
 @pytest.mark.parametrize("release", SINCE_0_2)
