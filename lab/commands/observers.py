@@ -31,7 +31,7 @@ from lab.faults.guest_requests import is_up_to_date
 from lab.net.clients.serial_console import recent_lines
 from lab.net.fabric.switch_config import switch_folder
 from lab.net.vmswitch.control import probe_port
-from lab.process.clock import STEADY_OFFSET_S, to_timestamp
+from lab.process.clock import STEADY_OFFSET_S, steady_time, to_timestamp
 from lab.process.home import LabRecord
 from lab.process.replies import print_failure, print_reply
 from lab.verify.checker.disruptions import Disruption, account_as_data
@@ -123,6 +123,8 @@ async def _observe(lab: LabRecord, words: Sequence[str], lines: list[Line]) -> D
     async def settle() -> None:
         async for _ in Poll(SETTLE_WAIT_S, SETTLE_INTERVAL_S):
             end = await recorder.catch_up()
+            await recorder.follow_deleted_files()
+            end = replace(end, at=steady_time())
             states = _numbered(line for line in (*lines, end) if not isinstance(line, Access))
             if recorder.stop.is_set() or not await asyncio.to_thread(is_pending, states):
                 break
@@ -149,6 +151,8 @@ async def _observe(lab: LabRecord, words: Sequence[str], lines: list[Line]) -> D
     verdict = safety_verdict(lines)
     if not recorder.has_leader:
         verdict["unchecked"].append("I5: the last migrations, if any, because the API was down")
+    elif recorder.has_missed_the_last_reading:
+        verdict["unchecked"].append("I44: the settings at the end, because they could not be read")
     return verdict
 
 

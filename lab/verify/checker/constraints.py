@@ -153,6 +153,21 @@ def can_migrate(question: Question) -> Iterator[Bar]:
         yield Bar("has live migration disabled", enabled.since)
 
 
+def lost_link(question: Question) -> str:
+    """Return a protected switch that has no link on the node in every reading, or nothing."""
+    readings = [each if isinstance(each, tuple) else () for each in question.own_fact("lost_links")]
+    for link in sorted(set.intersection(*map(set, readings))):
+        node, _, switch = str(link).partition(" ")
+        if node == question.node:
+            return switch
+    return ""
+
+
+def has_its_links(question: Question) -> Iterator[Bar]:
+    if question.is_live and (switch := lost_link(question.at_the_end())):
+        yield Bar(f"has no link on the switch {switch}")
+
+
 def is_equipped(question: Question) -> Iterator[Bar]:
     """The model knows little of processors, versions and devices, so it needs nodes to be alike."""
     own = question.known.facts("node", question.node, "equipment", question.during)
@@ -332,6 +347,7 @@ HARD: tuple[Constraint, ...] = (
     keeps_hard_affinity,
     has_memory,
     can_migrate,
+    has_its_links,
     reaches_its_files,
     is_equipped,
     is_idle,

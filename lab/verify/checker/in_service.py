@@ -25,6 +25,7 @@ from lab.verify.checker.record import (
     View,
 )
 from lab.verify.checker.requests import DROPS_CLUSTER, DROPS_NODE, TAKES_STORAGE, accepted_requests
+from lab.verify.checker.uplinks import moves_off_lost_links
 from lab.verify.checker.waits import BOUNDS_S, DEFAULT
 from protocol.event_ids import EventId
 
@@ -42,6 +43,9 @@ def check_in_service(record: Record) -> Iterator[Evidence]:
         raise NotCheckable("the cluster is stopped at the end")
     if record.events(EventId.DATABASE_RESTORED) or record.lines_of(Outside)[0].has_slow_links:
         raise NotCheckable("its database was restored, or its links are slow")
+    if due := list(moves_off_lost_links(record)):
+        yield from due
+        return
     if reason := next(cluster_obstacles(record), ""):
         raise NotCheckable(reason)
     if any(fault.ended_s is None and not fault.silences for fault in latest_faults(record)):

@@ -254,7 +254,7 @@ INVARIANTS = (
 )
 
 
-AWAITED = ("I42", "L20", "L21")
+AWAITED = ("I42", "I44", "L20", "L21")
 """The invariants for which the end of a test may have to wait."""
 
 

@@ -37,7 +37,7 @@ FOLLOWED = {
     "vm": """
         memory_bytes dynamic_memory clustered group.priority group.preferredowners
         group.antiaffinityclassnames group.autofailbacktype group.failoverthreshold
-        group.failbackwindowstart
+        group.failbackwindowstart group.failoverperiod machine.isalivepollinterval
         machine.possibleowners machine.restartaction machine.retryperiodonfailure
         configuration.possibleowners configuration.restartaction configuration.retryperiodonfailure
     """,

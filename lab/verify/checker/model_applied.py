@@ -4,6 +4,7 @@ A node applies a change some time after the reply. So a difference counts only o
 and only in a time without faults.
 """
 
+import math
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass
@@ -14,6 +15,7 @@ from lab.verify.checker.model_fields import NO_MAC
 from lab.verify.checker.outside import find_faults, overload_during
 from lab.verify.checker.record import Reading, Record, Request, Shown, Value
 from lab.verify.checker.requests import DROPS_CLUSTER, STOPS_NODE, TAKES_STORAGE
+from protocol.event_ids import EventId
 
 APPLY_S = 4.0
 """How long a node may take to apply a change."""
@@ -53,6 +55,28 @@ class Difference:
         if self.field != EXISTS:
             return APPLY_S
         return CLEAN_UP_S if self.value else 0.0
+
+
+def first_trouble_s(record: Record) -> float:
+    """Return until when nothing has happened that could have brought a deleted file back.
+
+    Until then, the cluster cannot excuse such a file by correcting its database.
+    """
+    try:
+        injected, unknown = find_faults(record)
+    except NotCheckable:
+        return -math.inf
+    times_s = [fault.began_s for fault in (*injected, *unknown)]
+    times_s += [event.at for event in record.events(EventId.DATABASE_RESTORED)]
+    times_s += [
+        request.began_s
+        for request in record.lines_of(Request)
+        if request.operation in INTERRUPTIONS and request.operation != "moveStorage"
+        if request.began_s > record.lab.at and not request.is_refused
+    ]
+    return (
+        min(times_s, default=math.inf) if record.events(EventId.DATABASE_CORRECTED) else -math.inf
+    )
 
 
 def differing_fields(shown: Shown, has_file: bool) -> Iterator[tuple[str, str, Value, Value]]:
@@ -113,6 +137,20 @@ class AppliedCheck:
             expected = model.objects.get(key, {}).get(field.lower())
             if expected is not None and expected.value == wanted:
                 yield Difference(line, source, field, value, expected, reading.at, reading)
+
+    def awaits_clean_up(self, record: Record) -> bool:
+        """Whether a deleted file is still there at the end, and a longer record would judge it."""
+        end_s = record.lines[-1].at
+        longest_s = CLEAN_UP_S + RECOVERY_S + 2 * APPLY_S
+        current = (each for differences in self._current.values() for each in differences.values())
+        starts_s = [each.since_s for each in current if each.allowed_s == CLEAN_UP_S]
+        if not any(end_s - since_s < longest_s for since_s in starts_s):
+            return False
+        try:
+            injected, unknown = find_faults(record)
+        except NotCheckable:
+            return False
+        return all(fault.ended_s + RECOVERY_S < max(starts_s) for fault in (*injected, *unknown))
 
     def lasting_differences(self, record: Record) -> Iterator[Difference]:
         lasting = [

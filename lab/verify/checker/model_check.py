@@ -27,7 +27,7 @@ from lab.verify.checker.model import (
     Target,
     key_of,
 )
-from lab.verify.checker.model_applied import AddressCheck, AppliedCheck
+from lab.verify.checker.model_applied import AddressCheck, AppliedCheck, first_trouble_s
 from lab.verify.checker.model_fields import NO_MAC
 from lab.verify.checker.model_steps import EVERYTHING, IN_DOUBT, JOB_TYPES, Step
 from lab.verify.checker.model_transitions import effects_of
@@ -92,6 +92,10 @@ def check_fields(record: Record) -> Iterator[Evidence]:
     if replay.applied.compared:
         subject = "what the workers and the files have"
         yield evidence_on(subject, replay.applied.compared, "fields", replay.unapplied)
+    if not replay.unapplied and replay.applied.awaits_clean_up(record):
+        reason = "the record ends before that is due"
+        subject = "the removal of a deleted disk's file"
+        yield evidence_on(subject, 0, "files", missing=reason, is_expected=True, is_pending=True)
     for request, reason in replay.unchecked.values():
         subject = f"the effect of {_describe(request)}"
         has_body = request.body is not None
@@ -124,6 +128,7 @@ class Replay:
 
         self._addresses = AddressCheck()
         self._start_s = start_s
+        self._first_trouble_s = start_s
         self._pending: dict[str, Pending] = {}
         self._refused: dict[str, list[Effect]] = {}
         self._jobs: list[Job] = []
@@ -139,6 +144,7 @@ class Replay:
             steps.append((request.began_s, ARRIVAL, request.number, request))
             if request.ended_s is not None:
                 steps.append((request.ended_s, REPLY, request.number, request))
+        self._first_trouble_s = first_trouble_s(record)
         changes = dict(_changes_by_reading(record))
         for shown in record.lines_of(Shown):
             for job in shown.jobs or ():
@@ -274,7 +280,12 @@ class Replay:
 
     def _on_reading_begins(self, reading: Reading) -> None:
         if not reading.continues:
+            deleted = dict(self.model.deleted_files)
             self.model.apply(EVERYTHING, reading)
+            if reading.at < self._first_trouble_s:  # only a correction can have been the reason
+                on_volumes = (key for key in deleted if ":" not in key[1])
+                self.model.deleted_files |= {key: deleted[key] for key in on_volumes}
+                self.model.touched |= self.model.deleted_files.keys()
         under_way = (*self._refused.values(), *(each.effects for each in self._pending.values()))
         self._in_flux = [effect.target for effects in under_way for effect in effects]
 

@@ -88,7 +88,8 @@ def _new_vm(step: Step) -> Iterator[Effect]:
     name = str(step.given("name"))
     vm = key_of("vm", name)
     blank: dict[str, Value] = dict.fromkeys((*OWNER_LISTS, "group.antiaffinityclassnames"), ())
-    blank |= {"group.priority": 2000, "notes": "", "tags": "", "checkpoints": ()}
+    blank |= {"group.priority": 2000, "notes": "", "tags": ""}
+    blank |= {"checkpoints": (), "parent_checkpoint_id": None}
     yield from (assign(vm, field, blank[field]) for field in blank.keys() - step.body.keys())
     for part, resource_type in RESOURCES.items():
         yield assign(vm, f"{part}.name", f"{resource_type} {name}")

@@ -7,6 +7,7 @@ from dataclasses import replace
 from lab.verify.checker import constraints
 from lab.verify.checker.constraints import Bar, Question, obstacle
 from lab.verify.checker.evidence import Evidence, evidence_on
+from lab.verify.checker.failure_policy import forbidden_failovers
 from lab.verify.checker.finding import Counterexample, NotCheckable, counterexample
 from lab.verify.checker.known import known_of
 from lab.verify.checker.move_causes import STARTS, causes_of_moves, judged_moves
@@ -70,6 +71,8 @@ def check_constraints(record: Record) -> Iterator[Evidence]:
     for event in record.events(EventId.GROUP_PREEMPTED):
         examined[str(event.vm)] += 1
         violations[str(event.vm)] += _unjust_preemption(record, event)
+    for example in forbidden_failovers(record):
+        violations[str(example.vm)].append(example)
     for vm, count in examined.items():
         yield evidence_on(f"the placement of {vm}", count, "placements", violations[vm])
 

@@ -2,9 +2,11 @@
 
 import hashlib
 import json
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
+from lab.deploy.launch import ROLE_NUMBERS
+from lab.verify.checker.model import name_key
 from lab.verify.checker.record import Value
 
 Data = Mapping[str, Any]
@@ -31,6 +33,28 @@ def facts_of(kind: str, row: Data) -> dict[str, Value]:
             "reached_by": tuple(each["node"] for each in reached),
         }
     return {}
+
+
+def lost_links(
+    vm: Data, networks: Sequence[Data], switches: Mapping[str, Sequence[Data]]
+) -> Iterator[str]:
+    """Yield `NODE SWITCH` for each switch of a protected adapter whose network has failed there."""
+    protected = {
+        name_key(adapter["switch"])
+        for adapter in vm["adapters"]
+        if adapter["protected_network"] and vm["clustered"]
+    }
+    client_role = ROLE_NUMBERS["ClusterAndClient"]
+    for_clients = [network["name"] for network in networks if network["role"] == client_role]
+    failed = {network["name"]: network["failed_interfaces"] for network in networks}
+    for node, rows in sorted(switches.items()):
+        for switch in rows:
+            if switch["type"] != "External" or name_key(switch["name"]) not in protected:
+                continue
+            # The cluster chooses among several networks for clients.
+            uplinks = [switch["net_adapter"]] if switch["net_adapter"] else for_clients
+            if uplinks and all(failed.get(name, {}).get(node) == "Failed" for name in uplinks):
+                yield f"{node} {switch['name']}"
 
 
 def _vm_facts(vm: Data) -> dict[str, Value]:

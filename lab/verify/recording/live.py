@@ -108,6 +108,14 @@ class LiveRecorder:
             await self._objects.read_if_changed(self.lab)
         return End(at=steady_time())
 
+    async def follow_deleted_files(self) -> None:
+        if self._records_causes and self.has_leader:
+            await self._objects.follow_deleted_files(self.lab)
+
+    @property
+    def has_missed_the_last_reading(self) -> bool:
+        return self._objects.has_missed_the_end
+
     async def read_back(self) -> None:
         """Record what disks and memory hold of all that was written so far. Guests may go on."""
         began_s = steady_time()

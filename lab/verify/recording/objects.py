@@ -25,7 +25,9 @@ from protocol.io import timeouts
 Data = Mapping[str, Any]
 Name = TypeVar("Name")
 
-TIMEOUT_S = 3.0
+TIMEOUT_S = 15.0
+"""A reading takes several round trips, and on an overloaded machine each may take a second."""
+
 RETRY_S = APPLY_S / (OVERLOADED_READINGS - 2)
 QUIET_INTERVAL_S = 3.0
 """How often the objects are read while no request arrives."""
@@ -77,10 +79,12 @@ class ObjectRecorder:
         self._newest_term = 0
         self._switch_changes = -1
         self._reads_files = False
+        self._has_deleted_files = False
         self._read_s = 0.0
         self._replies = -1
         self._earliest_s = 0.0
         self._latest_s = 0.0
+        self.has_missed_the_end = False
 
     async def read_if_due(self, lab: LabRecord) -> None:
         if steady_time() >= self._latest_s:
@@ -94,8 +98,15 @@ class ObjectRecorder:
         if self._requests.replies != self._replies:
             await self.read(lab)
 
+    async def follow_deleted_files(self, lab: LabRecord) -> None:
+        """If a virtual disk has left the API's list, read the files, now and in later readings."""
+        if self._has_deleted_files and not self._reads_files:
+            self._reads_files = True
+            await self.read(lab)
+
     async def read_last(self, lab: LabRecord) -> None:
         """Like `read`, with the switches and the files. Wait for a node that is behind the API."""
+        began_s = steady_time()
         self._switch_changes = -1
         self._reads_files = True
         for _ in range(OVERLOADED_READINGS):
@@ -105,6 +116,7 @@ class ObjectRecorder:
                 break
             await asyncio.sleep(RETRY_S)
         self._reads_files = False
+        self.has_missed_the_end = self._read_s < began_s
 
     async def read(self, lab: LabRecord) -> None:
         """Record a reading, unless no leader with quorum gives a whole one."""
@@ -172,6 +184,7 @@ class ObjectRecorder:
                 if vm["checkpoint_count"] or name_key(vm["name"]) in self._requests.checkpointed
             }
         )
+        has_switches |= any(network["failed_interfaces"] for network in lists["/networks"])
         switches = await self._read_switches(lists["/nodes"]) if has_switches else {}
         return Rows(vms, lists, trees, switches)
 
@@ -197,6 +210,8 @@ class ObjectRecorder:
             if counts[key] > 1:
                 now[key] = replace(line, fields={"count": None}, is_busy=True)
         for key, line in self._shown.items():
+            if line.kind == "vhd" and line.fields and not (key in now and now[key].fields):
+                self._has_deleted_files = True
             if key not in now:
                 self._write(Shown(at=at, kind=line.kind, name=line.name))
         for key, line in now.items():

@@ -9,7 +9,7 @@ from lab.verify.checker.model_fields import COMPARED, RESOURCES, SWITCH_SETTINGS
 from lab.verify.checker.model_networks import switch_prefix
 from lab.verify.checker.model_steps import COMPLETED, FAILED, IN_DOUBT
 from lab.verify.checker.record import Shown
-from lab.verify.recording.facts import facts_of
+from lab.verify.recording.facts import facts_of, lost_links
 from lab.verify.recording.requests import as_values
 
 Data = Mapping[str, Any]
@@ -42,6 +42,10 @@ def shown_objects(rows: Rows) -> list[Shown]:
     objects = [_shown_cluster(lists)]
     for vm in rows.vms:
         line = shown_vm(vm, groups.get(vm["name"]), rows.trees.get(vm["name"]))
+        if "protected_networks" in lists["/cluster"]["features"] and (
+            lost := tuple(lost_links(vm, lists["/networks"], rows.switches))
+        ):
+            line = replace(line, facts=line.facts | {"lost_links": lost})
         objects.append(_without_passing_addresses(line, lists))
     for list_path, kind in PLAIN_KINDS.items():
         objects += (shown_object(kind, row) for row in lists.get(list_path, ()))
@@ -186,6 +190,10 @@ def _ended_jobs(vm: Data, tree: Data | None) -> Fields:
         if job is not None and job["outcome"] is not None:
             outcome = COMPLETED if job["outcome"] == "completed" else FAILED
             yield f"{name} {job[name]}", (outcome, "")
+    if tree is not None and tree["job"] is None:
+        # The next job may have replaced `last_job` already. A job's number is its time in ms.
+        for checkpoint in tree["checkpoints"]:
+            yield f"job {int(checkpoint['created_at'] * 1000)}", (COMPLETED, checkpoint["id"])
     if tree is not None and (job := tree["last_job"]) is not None:
         outcome = IN_DOUBT if job["partly_done"] else FAILED if job["reason"] else COMPLETED
         yield f"job {job['job']}", (outcome, job["checkpoint"] or "")

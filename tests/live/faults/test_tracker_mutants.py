@@ -158,11 +158,10 @@ CASES = [
     (mutants.forget_the_failovers_of_a_placed_group, crash_twice),
     (mutants.leave_a_vm_waiting_after_a_node_resumes, lose_a_node_during_maintenance),
 ]
-NUMBERS = [f"{number:02}" for number in range(1, len(CASES) + 1)]
-"""The ids of the cases, so that a run's summary does not tell the bugs to a blind reader."""
+NAMES = [mutant.__name__ for mutant, _ in CASES]
 
 
-@pytest.mark.parametrize(("mutant", "test"), CASES, ids=NUMBERS)
+@pytest.mark.parametrize(("mutant", "test"), CASES, ids=NAMES)
 async def test_checker_catches_the_bug(mutant, test, tmp_path, monkeypatch):
     plant(mutant, tmp_path, monkeypatch)
 
@@ -173,7 +172,7 @@ async def test_checker_catches_the_bug(mutant, test, tmp_path, monkeypatch):
     assert violated, failure or "the checker found no violation"
 
 
-@pytest.mark.parametrize("test", [test for _, test in CASES], ids=NUMBERS)
+@pytest.mark.parametrize("test", [test for _, test in CASES], ids=NAMES)
 async def test_scenario_passes_without_the_bug(test):
     failure = await failure_in_checked_lab(test, TOPOLOGIES.get(test))
 

@@ -25,6 +25,7 @@ VM_FIELDS = {
     "group.AutoFailbackType": 0,
     "group.FailbackWindowStart": 0xFFFF_FFFF,
     "group.FailoverThreshold": 2,
+    "group.FailoverPeriod": 6,
     **{f"{part}.PossibleOwners": () for part in ("machine", "configuration")},
     **{f"{part}.RestartAction": 2 for part in ("machine", "configuration")},
     **{f"{part}.RetryPeriodOnFailure": 3_600_000 for part in ("machine", "configuration")},

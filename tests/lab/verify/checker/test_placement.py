@@ -32,6 +32,10 @@ def fails_over(target="node2"):
     return [death, logged(1069, 50.0, "node1", since=45.0), logged(1200, 50.0, target)]
 
 
+def crashes(at, source, target):
+    return [logged(1069, at, source), logged(1153, at, source), logged(1200, at + 0.1, target)]
+
+
 def rule(kind, **changes):
     fields = {"type": kind, "enabled": True, "soft": False, "groups": ("vm1", "peer")}
     return Shown(at=1.0, kind="affinity rule", name="r", fields=fields | changes)
@@ -81,7 +85,20 @@ def volume_on(owner, at):
 
 MOVES_VOLUME = [volume_on("node1", 1), done("moveVolume", "V", at=10, body={"to": "node2"})]
 
+CREATED = [logged(9030, -1.0, "node1"), logged(1200, -1.0, "node1")]
+ONE_FAILOVER = vm(changes={"group.FailoverThreshold": 1})
+CRASHES_TWICE = [*crashes(20.0, "node1", "node2"), *crashes(30.0, "node2", "node3")]
+STAYS = {"machine.RestartAction": 1, "configuration.RestartAction": 1}
+
 CASES = {
+    "failovers within the threshold": ([*CREATED, *CRASHES_TWICE], None),
+    "one failover too many": ([*CREATED, ONE_FAILOVER, *CRASHES_TWICE], "I45"),
+    "failures were reset": (
+        [*CREATED, ONE_FAILOVER, *CRASHES_TWICE, done("resetGroupFailures", at=25.0, body={})],
+        None,
+    ),
+    "the period of an older VM may have ended": ([ONE_FAILOVER, *CRASHES_TWICE], None),
+    "failover that is turned off": ([vm(changes=STAYS), *crashes(20.0, "node1", "node2")], "I45"),
     "failover": (fails_over(), None),
     "no possible owner": ([vm(changes=LIMITED), *fails_over()], "I45"),
     "limit set just before": ([NAMED, *limit(at=49.0), *fails_over()], "I45"),
