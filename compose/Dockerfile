@@ -39,7 +39,7 @@ ARG HVLAB_CONDA_MIRROR
 WORKDIR /source
 COPY protocol/client/errors.py protocol/client/
 COPY protocol/errors.py protocol/
-COPY protocol/io/user_cache.py protocol/io/
+COPY protocol/io/os_errors.py protocol/io/user_cache.py protocol/io/
 COPY cli/pwsh/io/cache.py cli/pwsh/io/download.py cli/pwsh/io/install.py cli/pwsh/io/
 RUN . /packages/trust.sh && if [ "$POWERSHELL" = no ]; then mkdir /opt/powershell; \
     elif [ -d /packages/powershell ]; then mv /packages/powershell /opt/powershell; \
@@ -66,7 +66,7 @@ ARG LINUX=yes
 ARG HVLAB_DEBIAN_MIRROR
 WORKDIR /source
 COPY protocol/errors.py protocol/
-COPY protocol/io/user_cache.py protocol/io/
+COPY protocol/io/os_errors.py protocol/io/user_cache.py protocol/io/
 COPY linux_image linux_image
 RUN . /packages/trust.sh && if [ "$LINUX" = no ]; then mkdir /opt/linux-image; \
     elif [ -d /packages/linux-image ]; then mv /packages/linux-image /opt/linux-image; \
