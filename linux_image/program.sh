@@ -59,7 +59,7 @@ run() {
     # code that QEMU has translated. The program gets random addresses by its own personality.
     [ -e /run/stopping ] ||
         linux64 -R crun --cgroup-manager=disabled run \
-            --no-pivot --no-new-keyring --bundle /run program
+            --no-pivot --no-new-keyring --pid-file /run/program.pid --bundle /run program
 }
 
 # shellcheck source=/dev/null
@@ -71,6 +71,7 @@ while :; do
     {
         run
         echo $? >/run/last-status
+        : >/run/program.pid
     } 2>&1 | tee /dev/console | tail -c 1900 >/run/last-output
     read -r status </run/last-status
     [ -e /run/killed ] && [ -e /run/started ] && [ ! -e /run/stopping ] || break

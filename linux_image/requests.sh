@@ -45,8 +45,11 @@ await_restore() {
 kill_program() {
     : >/run/killed
     until [ -e /run/held ] || [ -e /run/status ] || [ ! -e /run/started ]; do
-        crun kill program KILL 2>/dev/null
-        usleep 20000
+        # Under emulation, `crun kill` would take a second, and slow the program's exit.
+        pid=
+        read -r pid 2>/dev/null </run/program.pid
+        [ -z "$pid" ] || kill -KILL "$pid" 2>/dev/null
+        usleep 50000
     done
 }
 
