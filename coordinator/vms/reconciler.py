@@ -406,6 +406,7 @@ class VmReconciler(Component):
             was_asked=was_asked,
             powered_off=failure is None and message.powered_off,
             cause=message.cause if failure is None else "",
+            steps=None if row is None else self._context.state.guest_steps(row),
         )
         if message.saved:  # the save was ordered before any hot plug that is still open
             reason = "it was saved meanwhile"

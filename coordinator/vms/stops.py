@@ -1,6 +1,6 @@
 """Plans that record a VM's stop, retry a failed group, or report a stop that hangs."""
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
 from coordinator.eventlog import entries
 from coordinator.eventlog.entries import LogEntry, MemoryFate
@@ -51,6 +51,8 @@ class RecordStopped(InternalPlan):
     was_asked: bool = False
     powered_off: bool = False
     cause: str = ""
+    steps: int | None = field(default=None, compare=False)
+    """As last reported. While this plan waits for its turn, a newer report may omit the VM."""
 
     def prepare(self, core_state: CoreState) -> WriteSet | None:
         vm = core_state.cache.vms.get(self.vm)
@@ -85,8 +87,7 @@ class RecordStopped(InternalPlan):
         if is_saved:
             node = NodeName("") if vm.spec.home else vm.owner
             row = replace(row, spec=replace(row.spec, saved=SavedState(self.epoch, node)))
-            steps = core_state.guest_steps(vm)
-            row = replace(row, assigned_bytes=vm.assigned_bytes, carried_steps=steps)
+            row = replace(row, assigned_bytes=vm.assigned_bytes, carried_steps=self.steps)
             more_entries.append(entries.save_completed(vm.name, vm.owner, vm.epoch))
         elif memory_outcome is MemoryFate.LOST and (vm.saves or not self.reason):
             more_entries.append(entries.save_interrupted(vm.name, vm.owner, vm.epoch, self.reason))

@@ -366,3 +366,18 @@ def test_reconciler_reset_restarts_deadlock_timer() -> None:
         plans += tended.tended()[0]
 
     assert plans == [], "neither part is as long as DeadlockTimeout"
+
+
+def test_saved_vm_keeps_its_steps_if_a_report_omits_it_before_the_stop_is_stored() -> None:
+    tended = Tended()
+    tended.harness.vm()
+    agent = tended.harness.agent("a")
+    agent.vms[SQL] = VmReport(SQL, Epoch(1), True, Hold.NONE, steps=129)
+    message = VmStopped(LAB, Term(3), incarnation_of("a"), SQL, Epoch(1), saved=True)
+    tended.tending.on_stopped(agent, message)
+    (stopped,) = (plan for plan in tended.plans() if isinstance(plan, RecordStopped))
+
+    agent._stopped_reports.clear()  # as the next Pong does
+    tended.harness.write(stopped)
+
+    assert tended.harness.row().carried_steps == 129
