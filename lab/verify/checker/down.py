@@ -332,6 +332,12 @@ def overdue(
     return evidence_on(name, 1, "VMs", [example])
 
 
+def overdue_move(record: Record, vm: str, text: str, line: Line, since_s: float) -> Evidence:
+    """Judge a move that the cluster should make by itself. The VM runs meanwhile."""
+    evidence = overdue(record, vm, text, line, since_s, BOUNDS_S["failback"], needs_work=False)
+    return replace(evidence, subject=f"the move of {vm}")
+
+
 def _unreleased_since(record: Record, stop: Disruption, last: Guest) -> Event | None:
     """A node releases a guest before it reports the end of the job, so load cannot delay that."""
     events = record.lines_about(stop.vm, Event)

@@ -4,7 +4,7 @@ import math
 from collections.abc import Iterator
 
 from lab.verify.checker.constraints import Question, keeps_soft_affinity, obstacle
-from lab.verify.checker.down import cluster_obstacles, lost_nodes, overdue
+from lab.verify.checker.down import cluster_obstacles, lost_nodes, overdue, overdue_move
 from lab.verify.checker.evidence import Evidence, evidence_on
 from lab.verify.checker.finding import NotCheckable
 from lab.verify.checker.identity import CREATION_EVENTS
@@ -128,9 +128,7 @@ def _failbacks(record: Record) -> Iterator[Evidence]:
             if is_back and not (obstacle(question) or any(keeps_soft_affinity(question))):
                 origin = describe_origin(record, policy.since)
                 text = f"{vm} is on {move.target}, but should have failed back to {node}: {origin}"
-                yield overdue(
-                    record, vm, text, policy.since, since_s, BOUNDS_S["failback"], needs_work=False
-                )
+                yield overdue_move(record, vm, text, policy.since, since_s)
                 break
 
 

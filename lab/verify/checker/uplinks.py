@@ -4,7 +4,7 @@ import math
 from collections.abc import Iterator
 
 from lab.verify.checker.constraints import Question, lost_link, obstacle
-from lab.verify.checker.down import lost_nodes, overdue
+from lab.verify.checker.down import lost_nodes, overdue_move
 from lab.verify.checker.evidence import Evidence
 from lab.verify.checker.known import known_of
 from lab.verify.checker.moves import whereabouts_of
@@ -45,10 +45,7 @@ def moves_off_lost_links(record: Record) -> Iterator[Evidence]:
         for other in others:
             if not obstacle(Question(record, vm, other, (end_s, end_s), is_live=True)):
                 text = f"{vm} is on {node}, whose switch {switch} has no link, and not on {other}"
-                bound_s = BOUNDS_S["failback"]
-                yield overdue(
-                    record, vm, text, interval.since, since_s + wait_s, bound_s, needs_work=False
-                )
+                yield overdue_move(record, vm, text, interval.since, since_s + wait_s)
                 break
 
 

@@ -6,6 +6,7 @@ from dataclasses import replace
 import pytest
 
 from lab.verify.checker.destinations import check_whereabouts
+from lab.verify.checker.down import overdue_move
 from lab.verify.checker.invariants import check_record
 from lab.verify.checker.placement import check_constraints, check_paused_nodes
 from lab.verify.checker.record import Event, Load, Owner, Program, Shown, Status
@@ -262,3 +263,12 @@ def calls_to_check(rounds):
 
 def test_work_is_linear_in_the_number_of_requests():
     assert calls_to_check(300) < 12 * calls_to_check(30)
+
+
+def test_vm_that_awaits_a_move_is_not_reported_as_down():
+    lines = record(*cluster(end_s=80.0))
+
+    evidence = overdue_move(lines, "vm1", "vm1 should fail back", lines.lines[0], since_s=79.0)
+
+    assert evidence.is_pending
+    assert evidence.subject == "the move of vm1"
