@@ -2,7 +2,7 @@
 
 This is the only place that compares releases. Other code asks whether a `Feature` is supported.
 A strict lab also has the features and defaults of Windows where hvlab is otherwise lenient.
-A release names the sources of its facts; docs/internals/windows-facts.md lists the others.
+A release names the sources of its facts. The others are unconfirmed.
 """
 
 import enum

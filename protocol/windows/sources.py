@@ -1,7 +1,7 @@
 """The sources of Windows' defaults, limits and error ids.
 
 The table of personalities names one beside a fact, and so does a row of the catalogue, in lower
-case with hyphens. docs/internals/windows-facts.md lists the facts that have none.
+case with hyphens. A fact that has none is unconfirmed.
 """
 
 import enum

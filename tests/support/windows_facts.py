@@ -1,10 +1,10 @@
-"""Derives the manual's list of sources and unconfirmed facts.
+"""Derives the manual's table of sources, and its count of unconfirmed facts.
 
 A fact is a default, a limit or an error id of a strict lab. The catalogue and the table of
 personalities name the source beside it, and one without a source is unconfirmed.
 """
 
-from collections import Counter, defaultdict
+from collections import Counter
 from dataclasses import dataclass
 
 from coordinator.properties import PROPERTIES
@@ -126,11 +126,3 @@ def tables(all_facts):
     yield from ("", "| key | source | facts |", "|---|---|---|")
     for source in Source:
         yield f"| `{source.key}` | {source.value} | {counts[source]} |"
-
-    unconfirmed = defaultdict(list)
-    for fact in all_facts:
-        if fact.source is None:
-            unconfirmed[fact.kind, fact.subject].append(fact.name)
-    yield from ("", "| kind | of | unconfirmed |", "|---|---|---|")
-    for (kind, subject), names in sorted(unconfirmed.items()):
-        yield f"| {kind} | {subject} | {', '.join(f'`{name}`' for name in sorted(names))} |"
