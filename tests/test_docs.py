@@ -156,6 +156,8 @@ def test_architecture_lists_the_source_folders_to_two_levels() -> None:
         listed.add(f"{top}/{name}" if indent else top)
 
     folders = {relative(path) for path in source_folders() if relative(path).count("/") < 2}
+    # The docstring of `lab` lists its folders, which tests/lab/test_layout.py checks.
+    folders = {name for name in folders if not name.startswith("lab/")}
 
     assert sorted(folders - listed) == []
     assert sorted(name for name in listed if not (ROOT / name).is_dir()) == []

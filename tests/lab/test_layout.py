@@ -1,4 +1,4 @@
-"""The docstring of `lab` and the architecture page describe the folder as it is."""
+"""The docstring of `lab` describes the folder as it is."""
 
 import re
 from pathlib import Path
@@ -26,12 +26,3 @@ def test_everything_but_the_entry_points_is_in_exactly_one_group():
     documented = [name for names in documented_groups().values() for name in names]
 
     assert sorted(documented) == sorted(folders + modules)
-
-
-def test_architecture_page_has_the_same_groups():
-    page = (ROOT / "docs/internals/architecture.md").read_text()
-    sections = dict(re.findall(r"^  # (\w+)\n((?:  [^#].*\n)+)", page, re.MULTILINE))
-
-    for title, names in documented_groups().items():
-        listed = re.findall(r"^  (\S+)", sections[title], re.MULTILINE)
-        assert sorted(listed) == sorted(names), title

@@ -1,4 +1,4 @@
-"""The manual lists the faults, roles and aliases that tests and scenarios can name."""
+"""The manual lists the faults and roles that tests and scenarios can name."""
 
 from pathlib import Path
 
@@ -9,19 +9,10 @@ from lab.commands.program import program
 from lab.faults.catalog import CATALOG
 from lab.faults.live import LIVE_FAULTS, TargetKind
 from lab.faults.roles import ROLES
-from lab.verify.scenarios import aliases
 from lab.verify.simulation.faults.catalog import FAULTS
 from lab.verify.simulation.faults.storage import STORAGE_FAULTS
 
-DOCS = Path(__file__).parents[3] / "docs"
-PAGES = [
-    (DOCS / page).read_text()
-    for page in (
-        "reference/faults.md",
-        "internals/fault-aliases.md",
-        "internals/chaos.md",
-    )
-]
+PAGE = (Path(__file__).parents[3] / "docs/reference/faults.md").read_text()
 TARGETS = {
     TargetKind.NODE: "node",
     TargetKind.PROGRAM: "program",
@@ -35,8 +26,7 @@ TARGETS = {
 def table(heading):
     """Return the rows under a heading by their first cell, without backticks or header rows."""
     level = heading.split()[0]
-    (page,) = [text for text in PAGES if f"\n{heading}\n" in text]
-    section = page.split(f"\n{heading}\n")[1].split(f"\n{level} ")[0]
+    section = PAGE.split(f"\n{heading}\n")[1].split(f"\n{level} ")[0]
     lines = section.replace("`", "").splitlines()
     rows = [
         line.strip("| ").split(" | ")
@@ -99,11 +89,3 @@ def test_every_subcommand_is_listed(subcommands):
     assert listed | {"inject", "arm", "list"} == {
         name for name, command in subcommands.items() if not command.hidden
     }
-
-
-def test_script_aliases_are_listed():
-    expected = aliases.OLD_VERBS | aliases.SYNONYMS | aliases.SHORTHANDS | {"anywhere": "any-node"}
-    for prefix, names in (("with", aliases.OLD_SETTINGS), ("with noise", aliases.OLD_NOISE_VALUES)):
-        expected |= {f"{prefix} {old}": f"{prefix} {new}" for old, new in names.items()}
-
-    assert pairs("### Aliases in scenario scripts") == expected

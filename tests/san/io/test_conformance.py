@@ -50,8 +50,8 @@ def outcomes(output: str) -> dict[str, str]:
 
 
 def documented() -> dict[str, str]:
-    rows = re.findall(r"^\| `([\w.-]+)` \| (skipped|failed) \| .+ \|$", DOCS.read_text(), re.M)
-    return dict(rows)
+    rows = re.findall(r"^\| (`.+`) \| (skipped|failed) \| .+ \|$", DOCS.read_text(), re.M)
+    return {name.strip("`"): outcome for names, outcome in rows for name in names.split(", ")}
 
 
 async def test_the_conformance_suite_passes_but_for_what_is_documented(tmp_path: Path) -> None:
