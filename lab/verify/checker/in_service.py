@@ -62,7 +62,7 @@ def _nodes(record: Record, statuses: list[Status], requests: list[Request]) -> I
     end_s = record.lines[-1].at
     if any(each.operation in MAY_KEEP_NODES_OUT for each in requests):
         return
-    has_lost_its_state = any("wipe-state" in fault.text for fault in latest_faults(record))
+    has_lost_its_state = any(fault.name == "wipe-state" for fault in latest_faults(record))
     lost = lost_nodes(record)
     for node, state in statuses[-1].nodes.items():
         periods = node_states_of(record).during(node, (end_s, end_s))

@@ -10,7 +10,6 @@ from lab.verify.checker.constraints import Question, affinities
 from lab.verify.checker.known import SKEW_S, known_of
 from lab.verify.checker.moves import Kind, Move, whereabouts_of
 from lab.verify.checker.node_states import PAUSED, node_states_of
-from lab.verify.checker.outside import latest_faults
 from lab.verify.checker.quiet import disturbance
 from lab.verify.checker.record import Event, Record, Request, Status, once_per_record
 from lab.verify.checker.requests import accepted_requests
@@ -46,14 +45,9 @@ UNKNOWN = Cause(is_forced=True)
 
 @once_per_record
 def judged_moves(record: Record) -> list[Move]:
-    """A restored database, or a coordinator's false clock, makes later events hard to place."""
+    """A restored database makes later events hard to place."""
     restores_s = [event.at for event in record.events(EventId.DATABASE_RESTORED)]
-    clocks_s = [
-        fault.began_s
-        for fault in latest_faults(record)
-        if "clock" in fault.text and any("coordinator" in name for name in fault.victims)
-    ]
-    until_s = min([math.inf, *restores_s, *clocks_s])
+    until_s = min(restores_s, default=math.inf)
     moves = (move for move in whereabouts_of(record).moves if move.during[1] < until_s)
     return sorted(moves, key=lambda move: move.during[1])
 

@@ -74,7 +74,7 @@ def has_stalled(record: Record, during: Interval) -> bool:
     """A node may then be without its lease. A high load alone takes none away."""
     around = (during[0] - SETTLE_S, during[1] + SETTLE_S)
     return any(
-        "timer" in line.overload and overlap((line.since_s, line.at), around)
+        line.is_stalled and overlap((line.since_s, line.at), around)
         for line in record.lines_of(Load)
     )
 

@@ -379,6 +379,11 @@ class Fault(Line):
     is_detected: bool = False
     """The lab has found its effect, and does not know who caused it."""
 
+    @property
+    def name(self) -> str:
+        """`text` has the words of the fault's command line."""
+        return self.text.partition(" ")[0]
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Request(Line):
@@ -488,6 +493,13 @@ class Load(Line):
     what: ClassVar[str] = "load"
     since_s: float
     overload: str
+
+    STALLED: ClassVar[str] = "a timer was"
+    """How `overload` begins if the machine stood still. It is a part of the stored format."""
+
+    @property
+    def is_stalled(self) -> bool:
+        return self.overload.startswith(self.STALLED)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

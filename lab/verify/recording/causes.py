@@ -57,7 +57,7 @@ class CauseRecorder:
         since_s = steady_time()
         overload, late_s = await sample_load()
         if late_s > LATE_MAX_S:
-            overload = f"a timer was {late_s:.1f} s late"
+            overload = f"{Load.STALLED} {late_s:.1f} s late"
         if overload:
             self._changes.write(Load(at=steady_time(), since_s=since_s, overload=overload))
 

@@ -138,7 +138,7 @@ CASES = {
         None,
     ),
     "preferred owner under overload": (
-        [vm(changes=PREFERS), Load(at=51.0, since_s=49.0, overload="a timer"), *fails_over()],
+        [vm(changes=PREFERS), Load(at=51.0, since_s=49.0, overload=Load.STALLED), *fails_over()],
         None,
     ),
     "drain ignores a preference": ([vm(changes=PREFERS), drain(), *migrates()], "I45"),
