@@ -36,7 +36,7 @@ from lab.topology.importing.collected import load_collected
 from lab.topology.topology import load_topology
 from lab.verify.checker.evidence import overall_verdict
 from lab.verify.checker.finding import Verdict
-from lab.verify.checker.model_check import check_fields
+from lab.verify.checker.model.check import check_fields
 from lab.verify.checker.record import read_record, serialize_line
 from protocol.names import DEVICE_STATE_BYTES
 from protocol.traces.io.files import load_trace

@@ -10,10 +10,10 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 
 from lab.verify.checker.causes import Interval
-from lab.verify.checker.known import SKEW_S, Known, known_of
-from lab.verify.checker.model import name_key
+from lab.verify.checker.model.known import SKEW_S, Known, known_of
+from lab.verify.checker.model.node_states import node_states_of
+from lab.verify.checker.model.state import name_key
 from lab.verify.checker.moves import Whereabouts, whereabouts_of
-from lab.verify.checker.node_states import node_states_of
 from lab.verify.checker.record import (
     Attempt,
     Line,

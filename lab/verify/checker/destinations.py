@@ -10,10 +10,10 @@ from lab.verify.checker.causes import Interval
 from lab.verify.checker.constraints import Question, obstacle
 from lab.verify.checker.evidence import Evidence, evidence_on
 from lab.verify.checker.finding import Counterexample, NotCheckable, counterexample
-from lab.verify.checker.known import known_of
+from lab.verify.checker.model.known import known_of
+from lab.verify.checker.model.node_states import PAUSED, STOPPED, node_states_of
 from lab.verify.checker.move_causes import causes_of_moves, judged_moves, may_fail_back
 from lab.verify.checker.moves import Kind, Move, whereabouts_of
-from lab.verify.checker.node_states import PAUSED, STOPPED, node_states_of
 from lab.verify.checker.outside import describe_origin, overload_during
 from lab.verify.checker.quiet import disturbance, is_calm
 from lab.verify.checker.record import (

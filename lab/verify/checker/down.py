@@ -14,6 +14,7 @@ from lab.verify.checker.disruptions import Disruption, find_disruptions, missed_
 from lab.verify.checker.evidence import Evidence, evidence_on
 from lab.verify.checker.finding import NotCheckable, counterexample
 from lab.verify.checker.histories import CHECKPOINT_JOB_ENDS
+from lab.verify.checker.model.wishes import State, Wish, find_wishes
 from lab.verify.checker.outages import LEADER_CHANGE_S, VM_START_S, failover_bound_s, find_outages
 from lab.verify.checker.outside import (
     describe_origin,
@@ -44,7 +45,6 @@ from lab.verify.checker.waits import (
     last_wait,
     with_its_cause,
 )
-from lab.verify.checker.wishes import State, Wish, find_wishes
 from protocol.event_ids import EventId
 
 DOWN_AT_THE_END = ", which is down at the end"

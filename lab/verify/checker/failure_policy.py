@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from lab.verify.checker.finding import Counterexample, counterexample
 from lab.verify.checker.identity import CREATION_EVENTS
-from lab.verify.checker.known import SKEW_S, known_of
+from lab.verify.checker.model.known import SKEW_S, known_of
 from lab.verify.checker.move_causes import judged_moves
 from lab.verify.checker.moves import Kind, Move, whereabouts_of
 from lab.verify.checker.outside import describe_origin

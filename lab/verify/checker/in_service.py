@@ -8,9 +8,9 @@ from lab.verify.checker.down import cluster_obstacles, lost_nodes, overdue, over
 from lab.verify.checker.evidence import Evidence, evidence_on
 from lab.verify.checker.finding import NotCheckable
 from lab.verify.checker.identity import CREATION_EVENTS
-from lab.verify.checker.known import known_of
+from lab.verify.checker.model.known import known_of
+from lab.verify.checker.model.node_states import PAUSED, node_states_of
 from lab.verify.checker.moves import Kind, whereabouts_of
-from lab.verify.checker.node_states import PAUSED, node_states_of
 from lab.verify.checker.outages import failover_bound_s
 from lab.verify.checker.outside import describe_origin, latest_faults
 from lab.verify.checker.quiet import last_cause_s, last_change_s

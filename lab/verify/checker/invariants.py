@@ -17,7 +17,6 @@ from lab.verify.checker import (
     logged_restarts,
     memory,
     migrations,
-    model_check,
     owners,
     placement,
     recovery,
@@ -31,6 +30,7 @@ from lab.verify.checker.evidence import Evidence, overall_verdict
 from lab.verify.checker.excuses import without_unfounded_excuses
 from lab.verify.checker.finding import Counterexample, NotCheckable, Verdict
 from lab.verify.checker.identity import identify, with_vms_of_requests
+from lab.verify.checker.model.check import check_fields
 from lab.verify.checker.operations import describe_time, find_operations
 from lab.verify.checker.record import End, Record, View
 
@@ -202,7 +202,7 @@ INVARIANTS = (
         True,
     ),
     Invariant("I43", "A paused node takes no VM from another node", placement.check_paused_nodes),
-    Invariant("I44", "The cluster has the settings that were asked for", model_check.check_fields),
+    Invariant("I44", "The cluster has the settings that were asked for", check_fields),
     Invariant(
         "I45", "A VM is placed by the constraints that were set", placement.check_constraints, True
     ),

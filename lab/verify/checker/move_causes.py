@@ -7,13 +7,13 @@ from dataclasses import dataclass
 
 from lab.verify.checker.causes import AFTERMATH_S, Interval
 from lab.verify.checker.constraints import Question, affinities
-from lab.verify.checker.known import SKEW_S, known_of
+from lab.verify.checker.model.known import SKEW_S, known_of
+from lab.verify.checker.model.node_states import PAUSED, node_states_of
+from lab.verify.checker.model.wishes import wish_at
 from lab.verify.checker.moves import Kind, Move, whereabouts_of
-from lab.verify.checker.node_states import PAUSED, node_states_of
 from lab.verify.checker.quiet import disturbance
 from lab.verify.checker.record import Event, Record, Request, Status, once_per_record
 from lab.verify.checker.requests import accepted_requests
-from lab.verify.checker.wishes import wish_at
 from protocol.event_ids import EventId
 
 MOVES = ("migrateVm", "moveGroup", "moveStoppedVm")

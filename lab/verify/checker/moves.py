@@ -8,7 +8,7 @@ from collections import defaultdict
 from dataclasses import dataclass, replace
 
 from lab.verify.checker.causes import Interval
-from lab.verify.checker.known import known_of
+from lab.verify.checker.model.known import known_of
 from lab.verify.checker.record import (
     Attempt,
     Event,

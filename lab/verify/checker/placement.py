@@ -9,10 +9,10 @@ from lab.verify.checker.constraints import Bar, Question, obstacle
 from lab.verify.checker.evidence import Evidence, evidence_on
 from lab.verify.checker.failure_policy import forbidden_failovers
 from lab.verify.checker.finding import Counterexample, NotCheckable, counterexample
-from lab.verify.checker.known import known_of
+from lab.verify.checker.model.known import known_of
+from lab.verify.checker.model.node_states import PAUSED, node_states_of
 from lab.verify.checker.move_causes import STARTS, causes_of_moves, judged_moves
 from lab.verify.checker.moves import Kind, Move, whereabouts_of
-from lab.verify.checker.node_states import PAUSED, node_states_of
 from lab.verify.checker.outside import describe_origin
 from lab.verify.checker.quiet import is_calm
 from lab.verify.checker.record import Event, Line, Record, Request

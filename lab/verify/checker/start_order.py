@@ -4,7 +4,7 @@ import math
 from collections.abc import Iterator
 
 from lab.verify.checker.constraints import Bar, Question
-from lab.verify.checker.wishes import State, wish_at
+from lab.verify.checker.model.wishes import State, wish_at
 from protocol.event_ids import EventId
 
 WAITS = (EventId.GROUP_WAITING, EventId.GROUP_NOT_PLACED, EventId.GROUP_FAILED)

@@ -8,11 +8,11 @@ from lab.verify.checker.copies import UNOBSERVED
 from lab.verify.checker.disruptions import find_spans
 from lab.verify.checker.evidence import Evidence, evidence_on
 from lab.verify.checker.finding import NotCheckable, counterexample
-from lab.verify.checker.known import SKEW_S
+from lab.verify.checker.model.known import SKEW_S
+from lab.verify.checker.model.wishes import State, Wish, find_wishes
 from lab.verify.checker.outages import find_outages, is_fault_free
 from lab.verify.checker.outside import latest_faults, overload_during
 from lab.verify.checker.record import Event, Guest, Outside, Program, Record, Settings, Span
-from lab.verify.checker.wishes import State, Wish, find_wishes
 from protocol.event_ids import EventId
 
 DELIVERY_S = 10.0

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from lab.verify.checker.constraints import Question, lost_link, obstacle
 from lab.verify.checker.down import lost_nodes, overdue_move
 from lab.verify.checker.evidence import Evidence
-from lab.verify.checker.known import known_of
+from lab.verify.checker.model.known import known_of
 from lab.verify.checker.moves import whereabouts_of
 from lab.verify.checker.outside import latest_faults
 from lab.verify.checker.quiet import last_change_s

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 
 from lab.verify.checker.constraints import Question, obstacle
-from lab.verify.checker.known import known_of
+from lab.verify.checker.model.known import known_of
 from lab.verify.checker.moves import whereabouts_of
 from lab.verify.checker.quiet import RECONNECT_S, disturbance, last_change_s
 from lab.verify.checker.record import Event, Record, Settings, Shown, Status

@@ -7,8 +7,8 @@ from functools import partial
 from typing import Any
 
 from lab.process.home import LabRecord
-from lab.verify.checker.model import Key, key_of, path_key
-from lab.verify.checker.model_fields import ADAPTER_SETTINGS
+from lab.verify.checker.model.fields import ADAPTER_SETTINGS
+from lab.verify.checker.model.state import Key, key_of, path_key
 from lab.verify.checker.record import Shown
 from lab.verify.recording.disk_files import DAMAGE
 from lab.verify.recording.images import ImageFile, files_in, files_on

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from lab.deploy.launch import ROLE_NUMBERS
-from lab.verify.checker.model import name_key
+from lab.verify.checker.model.state import name_key
 from lab.verify.checker.record import Value
 
 Data = Mapping[str, Any]

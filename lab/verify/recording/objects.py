@@ -13,8 +13,8 @@ from cli.paths import path
 from lab.process.clock import steady_time
 from lab.process.home import LabRecord
 from lab.process.procfs import Process, is_running
-from lab.verify.checker.model import KINDS, Key, key_of, name_key
-from lab.verify.checker.model_applied import APPLY_S, OVERLOADED_READINGS, differing_fields
+from lab.verify.checker.model.applied import APPLY_S, OVERLOADED_READINGS, differing_fields
+from lab.verify.checker.model.state import KINDS, Key, key_of, name_key
 from lab.verify.checker.record import Line, Reading, Shown
 from lab.verify.recording.applied import FindSpec, in_files, in_workers, with_applied
 from lab.verify.recording.requests import RequestRecorder

@@ -10,7 +10,7 @@ from lab.deploy.worker_probe import open_shared
 from lab.process.clock import STEADY_OFFSET_S, steady_time
 from lab.process.home import LabRecord
 from lab.process.procfs import Process, is_running
-from lab.verify.checker.model import name_key
+from lab.verify.checker.model.state import name_key
 from lab.verify.checker.record import Line, Request, Value
 from protocol.error_codes import ErrorCode
 

@@ -4,10 +4,10 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from lab.verify.checker.model import name_key, path_key
-from lab.verify.checker.model_fields import COMPARED, RESOURCES, SWITCH_SETTINGS, exempt_fields
-from lab.verify.checker.model_networks import switch_prefix
-from lab.verify.checker.model_steps import COMPLETED, FAILED, IN_DOUBT
+from lab.verify.checker.model.fields import COMPARED, RESOURCES, SWITCH_SETTINGS, exempt_fields
+from lab.verify.checker.model.networks import switch_prefix
+from lab.verify.checker.model.state import name_key, path_key
+from lab.verify.checker.model.steps import COMPLETED, FAILED, IN_DOUBT
 from lab.verify.checker.record import Shown
 from lab.verify.recording.facts import facts_of, lost_links
 from lab.verify.recording.requests import as_values

@@ -7,7 +7,7 @@ import pytest
 
 from lab.verify.checker.finding import Verdict
 from lab.verify.checker.invariants import check_record
-from lab.verify.checker.model_check import check_fields
+from lab.verify.checker.model.check import check_fields
 from lab.verify.checker.record import Reading, Shown
 from tests.lab.verify.checker.lines import asked, done, record, verdict
 

@@ -13,8 +13,8 @@ from coordinator.io.api.openapi import document
 from coordinator.io.api.registry import Handlers, routes
 from coordinator.io.api.request_journal import RequestJournal
 from coordinator.io.api.route import Call, Reply
-from lab.verify.checker.model_fields import COMPARED, EXEMPT_RESPONSES, exempt_fields
-from lab.verify.checker.model_transitions import TRANSITIONS
+from lab.verify.checker.model.fields import COMPARED, EXEMPT_RESPONSES, exempt_fields
+from lab.verify.checker.model.transitions import TRANSITIONS
 from lab.verify.recording.shown import shown_vm
 from protocol.names import Timing
 from tests.coordinator.store.instant_store import InstantStore
@@ -50,13 +50,13 @@ def schemas():
 
 
 def test_every_write_operation_has_a_transition():
-    """Add a new operation to lab/verify/checker/model_transitions.py."""
+    """Add a new operation to lab/verify/checker/model/transitions.py."""
     assert set(TRANSITIONS) == {name for name, route in ROUTES.items() if route.method != "GET"}
 
 
 @pytest.mark.parametrize("response", COMPARED)
 def test_every_field_is_either_compared_or_exempt(response, schemas):
-    """Add a new field to lab/verify/checker/model_fields.py."""
+    """Add a new field to lab/verify/checker/model/fields.py."""
     listed = Counter([*COMPARED[response], *exempt_fields(response)])
     del listed["PersistentState"]  # one of a group's `settings`
 
@@ -64,7 +64,7 @@ def test_every_field_is_either_compared_or_exempt(response, schemas):
 
 
 def test_every_type_of_response_is_either_compared_or_exempt():
-    """Add a new type of object to lab/verify/checker/model_fields.py."""
+    """Add a new type of object to lab/verify/checker/model/fields.py."""
     paths = document(tuple(ROUTES.values()))["paths"].values()
     reads = [methods["get"]["responses"]["200"] for methods in paths if "get" in methods]
     answered = set(re.findall(r"#/components/schemas/(\w+)", json.dumps(reads)))

@@ -7,9 +7,9 @@ from dataclasses import replace
 
 import pytest
 
-from lab.verify.checker.model import KINDS
-from lab.verify.checker.model_check import check_fields
-from lab.verify.checker.model_fields import NO_MAC
+from lab.verify.checker.model.check import check_fields
+from lab.verify.checker.model.fields import NO_MAC
+from lab.verify.checker.model.state import KINDS
 from lab.verify.checker.record import Fault, Reading, Shown
 from tests.lab.verify.checker.lines import OBSERVED, asked, done, record, violations
 

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 
-from lab.verify.checker.model import (
+from lab.verify.checker.model.state import (
     EXISTS,
     KINDS,
     Assign,

@@ -10,8 +10,8 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass
 
 from lab.verify.checker.finding import NotCheckable
-from lab.verify.checker.model import EXISTS, Expected, Key, Model
-from lab.verify.checker.model_fields import NO_MAC
+from lab.verify.checker.model.fields import NO_MAC
+from lab.verify.checker.model.state import EXISTS, Expected, Key, Model
 from lab.verify.checker.outside import find_faults, overload_during
 from lab.verify.checker.record import Reading, Record, Request, Shown, Value
 from lab.verify.checker.requests import DROPS_CLUSTER, STOPS_NODE, TAKES_STORAGE

@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
 from lab.verify.checker.causes import AFTERMATH_S
-from lab.verify.checker.known import known_of
+from lab.verify.checker.model.known import known_of
 from lab.verify.checker.record import Event, Owner, Record, Request, Settings, once_per_record
 from lab.verify.checker.requests import (
     DROPS_CLUSTER,

@@ -12,7 +12,9 @@ from typing import Protocol
 
 from lab.verify.checker.evidence import Evidence, evidence_on
 from lab.verify.checker.finding import Counterexample, NotCheckable, counterexample
-from lab.verify.checker.model import (
+from lab.verify.checker.model.applied import AddressCheck, AppliedCheck, first_trouble_s
+from lab.verify.checker.model.fields import NO_MAC
+from lab.verify.checker.model.state import (
     EXISTS,
     FIRST_KINDS,
     KINDS,
@@ -27,10 +29,8 @@ from lab.verify.checker.model import (
     Target,
     key_of,
 )
-from lab.verify.checker.model_applied import AddressCheck, AppliedCheck, first_trouble_s
-from lab.verify.checker.model_fields import NO_MAC
-from lab.verify.checker.model_steps import EVERYTHING, IN_DOUBT, JOB_TYPES, Step
-from lab.verify.checker.model_transitions import effects_of
+from lab.verify.checker.model.steps import EVERYTHING, IN_DOUBT, JOB_TYPES, Step
+from lab.verify.checker.model.transitions import effects_of
 from lab.verify.checker.record import Line, Reading, Record, Request, Shown, Value
 
 ARRIVAL, READING_BEGINS, READING_ENDS, REPLY = range(4)

@@ -6,11 +6,11 @@ may change. It thereby claims that every other compared field keeps its value.
 
 from collections.abc import Iterator, Mapping
 
-from lab.verify.checker.model import CLUSTER, Copy, Effect, Key, Target, key_of, name_key
-from lab.verify.checker.model_checkpoints import CHECKPOINT_TRANSITIONS
-from lab.verify.checker.model_fields import HOST_SETTINGS, RESOURCES, VM_SETTINGS, words
-from lab.verify.checker.model_networks import CONNECT_VM, NETWORK_TRANSITIONS, create_vm_adapters
-from lab.verify.checker.model_steps import (
+from lab.verify.checker.model.checkpoints import CHECKPOINT_TRANSITIONS
+from lab.verify.checker.model.fields import HOST_SETTINGS, RESOURCES, VM_SETTINGS, words
+from lab.verify.checker.model.networks import CONNECT_VM, NETWORK_TRANSITIONS, create_vm_adapters
+from lab.verify.checker.model.state import CLUSTER, Copy, Effect, Key, Target, key_of, name_key
+from lab.verify.checker.model.steps import (
     EVERYTHING,
     Step,
     Transition,
@@ -31,7 +31,7 @@ from lab.verify.checker.model_steps import (
     opens_all,
     sets,
 )
-from lab.verify.checker.model_storage import (
+from lab.verify.checker.model.storage import (
     ANY_FILE,
     FILES_COME_AND_GO,
     STORAGE_TRANSITIONS,

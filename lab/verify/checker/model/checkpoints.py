@@ -8,9 +8,9 @@ these two.
 import posixpath
 from collections.abc import Iterator, Mapping
 
-from lab.verify.checker.model import EXISTS, Effect, Key, key_of, name_key
-from lab.verify.checker.model_fields import VM_SETTINGS, words
-from lab.verify.checker.model_steps import (
+from lab.verify.checker.model.fields import VM_SETTINGS, words
+from lab.verify.checker.model.state import EXISTS, Effect, Key, key_of, name_key
+from lab.verify.checker.model.steps import (
     Step,
     Transition,
     Unknown,
@@ -24,7 +24,7 @@ from lab.verify.checker.model_steps import (
     leave_open,
     opens,
 )
-from lab.verify.checker.model_storage import ANY_FILE, DRIVE_FIELDS, detach
+from lab.verify.checker.model.storage import ANY_FILE, DRIVE_FIELDS, detach
 from lab.verify.checker.record import Value
 
 KEPT_IN_A_REVERT = words("""

@@ -8,8 +8,17 @@ import posixpath
 import re
 from collections.abc import Iterator, Mapping, Sequence
 
-from lab.verify.checker.model import EXISTS, Await, Copy, Effect, Key, Target, key_of, path_key
-from lab.verify.checker.model_steps import (
+from lab.verify.checker.model.state import (
+    EXISTS,
+    Await,
+    Copy,
+    Effect,
+    Key,
+    Target,
+    key_of,
+    path_key,
+)
+from lab.verify.checker.model.steps import (
     Step,
     Transition,
     Unknown,

@@ -7,9 +7,9 @@ its own adapters on that switch.
 import re
 from collections.abc import Iterator, Mapping
 
-from lab.verify.checker.model import CLUSTER, Effect, Key, key_of, name_key
-from lab.verify.checker.model_fields import ADAPTER_SETTINGS, SWITCH_SETTINGS
-from lab.verify.checker.model_steps import (
+from lab.verify.checker.model.fields import ADAPTER_SETTINGS, SWITCH_SETTINGS
+from lab.verify.checker.model.state import CLUSTER, Effect, Key, key_of, name_key
+from lab.verify.checker.model.steps import (
     Step,
     Transition,
     Unknown,

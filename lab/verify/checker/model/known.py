@@ -12,8 +12,8 @@ from dataclasses import dataclass
 
 from lab.verify.checker.causes import Interval
 from lab.verify.checker.identity import CREATION_EVENTS
-from lab.verify.checker.model import CLUSTER, EXISTS, Expected, Key, Model, Target, key_of
-from lab.verify.checker.model_check import Replay
+from lab.verify.checker.model.check import Replay
+from lab.verify.checker.model.state import CLUSTER, EXISTS, Expected, Key, Model, Target, key_of
 from lab.verify.checker.record import (
     Reading,
     Record,
