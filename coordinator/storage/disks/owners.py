@@ -34,7 +34,11 @@ def with_new_owner(state: CoreState, row: DiskRow, avoid: frozenset[NodeName]) -
     candidates = [node for _, _, node in queries.candidates(state, row, avoid)]
     if not candidates:
         return None
-    node: NodeName | None = row.move_to if row.move_to in candidates else candidates[0]
+    node: NodeName | None = candidates[0]
+    # The node may have been paused since, for example while the disk was offline.
+    would_leave = queries.needs_handover(state, replace(row, owner=row.move_to))
+    if row.move_to in candidates and not would_leave:
+        node = row.move_to
     if group_disks.is_dedicated(row):
         node = group_disks.choose_owner(state, row, candidates)
     pending = transition(row, "give")

@@ -176,7 +176,8 @@ class MoveClusterDiskPlan(Operation[MoveClusterDisk]):
             if eligible:
                 return eligible[0]
             message = f"No other node can own {row.name}: none is Up and has a path to it."
-            return Declined(ErrorCode.NO_OTHER_OWNER, message)
+            waits_for = waits.grant_of(state, row, state.cache.nodes)
+            return Declined(ErrorCode.NO_OTHER_OWNER, message, waits_for=waits_for)
         if self.body.node not in state.cache.nodes:
             return preconditions.unknown_node(state, self.body.node)
         if self.body.node == row.owner and row.is_served:
@@ -188,6 +189,13 @@ class MoveClusterDiskPlan(Operation[MoveClusterDisk]):
             message = (
                 f"Node {self.body.node} cannot own {row.name} now: it must be Up, have a path to "
                 "the disk and be registered with it."
+            )
+            waits_for = "" if is_barred else waits.grant_of(state, row, [self.body.node])
+            return Declined(ErrorCode.CANNOT_OWN, message, waits_for=waits_for)
+        if self.request is not None and _would_hand_over(state, row, self.body.node):
+            message = (
+                f"Node {self.body.node} is drained, and would hand {row.name} over at once: "
+                f"resume it first (`{advise('resume', self.body.node)}`)."
             )
             return Declined(ErrorCode.CANNOT_OWN, message)
         return self.body.node
@@ -221,6 +229,11 @@ def find_disk(state: CoreState, name: str, volumes_only: bool) -> DiskRow | Decl
             row if row is not None and queries.is_csv(row) else queries.unknown_volume(state, name)
         )
     return queries.unknown_disk(state, name) if row is None else row
+
+
+def _would_hand_over(state: CoreState, row: DiskRow, node: NodeName) -> bool:
+    moved = replace(row, owner=node, placed_among=queries.active_members(state))
+    return queries.needs_handover(state, moved)
 
 
 def _moves_with_group(state: CoreState, row: DiskRow) -> Declined:

@@ -222,12 +222,13 @@ def has_direct_access(agent: Agent, row: DiskRow) -> bool:
 
 def awaits_grants(state: CoreState, row: DiskRow) -> bool:
     """Return whether some member has a path to the disk but has not been granted it yet."""
-    for agent in members(state):
-        status = status_of(agent, row.id)
-        could = status is not None and status.paths_up > 0 and not status.is_lost
-        if could and not has_direct_access(agent, row):
-            return True
-    return False
+    return any(awaits_grant(agent, row) for agent in members(state))
+
+
+def awaits_grant(agent: Agent, row: DiskRow) -> bool:
+    status = status_of(agent, row.id)
+    has_path = status is not None and status.paths_up > 0 and not status.is_lost
+    return has_path and not has_direct_access(agent, row)
 
 
 def is_up_to_date(state: CoreState, agent: Agent) -> bool:
@@ -276,13 +277,17 @@ def needs_handover(state: CoreState, row: DiskRow) -> bool:
     """Return whether the owner is paused, drained or stopped and another node can take the disk.
 
     A VM's dedicated disk is excluded: it moves with the VM. In a strict lab, a pause moves nothing.
+    Nor does it move a disk that an operator has sent to the node while that was paused.
     """
     if row.role is DiskRole.VM:
         return False
     node = None if row.owner is None else state.cache.nodes.get(row.owner)
     if node is None or not row.owner:
         return False
-    is_emptied = node.paused and (node.drain is not None or not state.cache.is_strict)
+    is_placed = bool(row.placed_among) and row.placed_among == active_members(state)
+    is_emptied = node.paused and (
+        node.drain is not None or not (state.cache.is_strict or is_placed)
+    )
     if not (is_emptied or node.stopped or node.is_quarantined):
         return False
     others = candidates(state, row, {row.owner})

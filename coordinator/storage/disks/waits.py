@@ -1,8 +1,11 @@
 """The work on disks that ends by itself, for `Declined.waits_for`."""
 
-from collections.abc import Iterable
+from collections.abc import Container, Iterable
 
+from coordinator.storage.disks import queries
 from coordinator.store.disk_rows import DiskRow, DiskState
+from coordinator.txn.state import CoreState
+from protocol.names import NodeName
 
 
 def removal_from(rows: Iterable[DiskRow]) -> str:
@@ -25,3 +28,14 @@ def owner_for(row: DiskRow) -> str:
     """Name the choice of an owner for a disk that should be online, such as one just added."""
     is_due = row.state is DiskState.OFFLINE and not (row.offline or row.maintenance or row.reason)
     return f"the choice of an owner for {row.name}" if is_due else ""
+
+
+def grant_of(state: CoreState, row: DiskRow, nodes: Container[NodeName]) -> str:
+    """Name the disk's grant to one of these nodes that has a path to it, as after a join."""
+    for agent in queries.members(state):
+        if agent.node not in nodes or state.is_silent(agent.node):
+            continue
+        is_ready = queries.is_up_to_date(state, agent)
+        if not is_ready or queries.awaits_grant(agent, row):
+            return f"the grant of {row.name} to {agent.node}"
+    return ""

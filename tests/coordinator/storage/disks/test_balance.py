@@ -111,3 +111,20 @@ def test_disk_leaves_an_owner_that_reports_no_path_to_it():
 
     (row,) = harness.state.cache.disks.values()
     assert group_disks.move_target(harness.state, row) == "b"
+
+
+@pytest.mark.parametrize(
+    ("paths_up", "target", "is_awaited"), [(2, "b", True), (2, None, True), (0, "b", False)]
+)
+def test_move_waits_only_for_a_node_that_has_a_path_and_awaits_its_grant(
+    paths_up, target, is_awaited
+):
+    harness = owned_by("a")
+    for name in "bc":
+        report = harness.agent(name).storage
+        status = replace(report.disks[0], granted=0, paths_up=paths_up)
+        harness.agent(name).storage = replace(report, disks=(status,))
+
+    plan = MoveClusterDiskPlan(RequestId(1), MoveClusterDisk("6000", target))
+
+    assert bool(plan.prepare(harness.state).waits_for) is is_awaited

@@ -5,6 +5,7 @@ import pytest
 from coordinator.membership.pauses import PauseNode
 from coordinator.membership.stopping import StopNode
 from coordinator.requests import Accepted, Declined
+from coordinator.resources.control import SwitchResource
 from coordinator.storage.disks.plans import AddClusterDisk, MoveClusterDisk, RemoveClusterDisk
 from coordinator.storage.volumes.plans import RemoveSharedVolume
 from coordinator.store.disk_rows import DiskRow
@@ -342,3 +343,45 @@ def test_start_waits_for_the_nodes_to_reconnect_to_a_volume_that_has_just_moved(
         san.report(world[name])
     world.after(2)
     assert SQL in world["a"].vms
+
+
+def other_than(world, owner):
+    return NodeName(next(name for name in world.agents if name != owner))
+
+
+def test_disk_does_not_return_to_an_owner_that_was_paused_while_it_was_offline():
+    world, _, disk = shared()
+    owner = NodeName(owner_of(world, disk))
+    world.ask(SwitchResource("Cluster Disk 1", False))
+    world.after(3)
+    world.ask(PauseNode(owner, False))
+    epoch = disk_row(world, disk)["epoch"]
+
+    world.ask(SwitchResource("Cluster Disk 1", True))
+    world.after(6)
+
+    assert owner_of(world, disk) != owner
+    assert disk_row(world, disk)["epoch"] == epoch + 1
+
+
+def test_disk_stays_on_the_paused_node_to_which_an_operator_has_moved_it():
+    world, _, disk = shared()
+    target = other_than(world, owner_of(world, disk))
+    world.ask(PauseNode(target, False))
+
+    world.ask(MoveClusterDisk("Volume1", target, is_volume=True))
+    world.after(6)
+
+    assert owner_of(world, disk) == target
+
+
+def test_move_to_a_drained_node_is_refused_because_the_disk_would_leave_again():
+    world, _, disk = shared()
+    target = other_than(world, owner_of(world, disk))
+    world.ask(PauseNode(target, True))
+    world.after(3)
+
+    refusal = world.ask(MoveClusterDisk("Volume1", target, is_volume=True))
+
+    assert refusal.code == "cannot-own"
+    assert "drained" in refusal.message
