@@ -195,6 +195,11 @@ def _changed(state: CoreState, node: NodeName, old: Switch, changes: Mapping[str
     if changes.get("type", EXTERNAL) != EXTERNAL:
         implied["net_adapter"] = ""
     new = replace(old, **{**implied, **changes})
+    if changes.get("allow_management_os", new.is_shared) != new.is_shared:
+        raise ValueError(
+            f"The node {'always' if new.is_shared else 'never'} has an adapter on a switch of type "
+            f"{new.type}: omit allow_management_os, or choose another type."
+        )
     if not new.is_shared:
         new = replace(new, changed_adapters=())
     check_values(SWITCH_SETTINGS, new)

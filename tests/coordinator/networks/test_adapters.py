@@ -203,6 +203,15 @@ def test_vms_follow_a_renamed_switch_and_keep_it_from_being_removed(world):
     assert world.ask(SetSwitch("a", "other", given(name="Backup"))).code == "switch-exists"
 
 
+@pytest.mark.parametrize(("kind", "is_shared"), [("Internal", True), ("Private", False)])
+def test_sharing_that_the_type_of_switch_rules_out_is_refused(world, kind, is_shared):
+    wrong = given(name="new", type=kind, allow_management_os=not is_shared)
+    right = given(name="new", type=kind, allow_management_os=is_shared)
+
+    assert world.ask(SetSwitch("a", None, wrong)).code == "bad-switch"
+    do(world, SetSwitch("a", None, right))
+
+
 def test_switch_of_the_topology_stays_removed_when_its_agent_reports_it_again(world):
     def report():
         agent = state(world).agents.by_node("c")
