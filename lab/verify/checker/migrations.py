@@ -106,10 +106,8 @@ def was_removed(record: Record, last: Attempt, node: str) -> bool:
     late_s = ended_s + record.lab.late_s
     views = (record.view_at(ended_s), record.view_at(late_s))
     return any(view is not None and node not in view.members for view in views) or any(
-        event.id == EventId.NODE_REMOVED
-        and event.node == node
-        and last.began_s <= event.at <= late_s
-        for event in record.lines_of(Event)
+        event.node == node and last.began_s <= event.at <= late_s
+        for event in record.events(EventId.NODE_REMOVED)
     )
 
 

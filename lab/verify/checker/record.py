@@ -537,6 +537,7 @@ class Record:
         copies: defaultdict[str, defaultdict[str, list[Guest]]]
         copies = defaultdict(lambda: defaultdict(list))
         self._by_vm: defaultdict[tuple[type[Line], str | None], list[Any]] = defaultdict(list)
+        self._by_ids: dict[tuple[int, ...], list[Event]] = {}
         for line in self.lines:
             self._by_type[type(line)].append(line)
             if isinstance(line, Event | Access | Settings):
@@ -556,13 +557,16 @@ class Record:
         """Return the events, the accesses or the settings of one VM."""
         return self._by_vm[kind, vm]
 
-    @property
+    @functools.cached_property
     def lab(self) -> Lab:
         """The `lab` line, or defaults if there is none, as in a plain event log."""
         return next(iter(self.lines_of(Lab)), Lab(at=0.0))
 
     def events(self, *ids: int) -> list[Event]:
-        return [event for event in self.lines_of(Event) if event.id in ids]
+        """Return the events with these ids, in order. Rules ask again for each move or request."""
+        if ids not in self._by_ids:
+            self._by_ids[ids] = [event for event in self.lines_of(Event) if event.id in ids]
+        return list(self._by_ids[ids])
 
     def view_at(self, when_s: float) -> View | None:
         """Return the newest view that was known to be committed at that time."""

@@ -24,15 +24,25 @@ def _check_view_quorum(record: Record) -> Iterator[Evidence]:
     before: View | None = None
     for view in _committed_views(record):
         disks = _stored_states(record, view.at + record.lab.late_s)
-        violations = []
-        for config in (view,) if before is None or before.votes == view.votes else (view, before):
-            have, total = _count_votes(config, disks, view.view)
-            if not (view.forced or config.forced) and 2 * have <= total:
-                text = f"view {view.view} was committed with {have} of {total} votes"
-                violations.append(counterexample(text, view, *disks.values(), at_s=view.at))
+        violations = _lack_of_votes(view, view, disks)
+        missing = ""
+        if before is not None and before.votes != view.votes:
+            in_previous = _lack_of_votes(view, before, disks)
+            if before.view + 1 == view.view:
+                violations += in_previous
+            elif in_previous:  # a view between the two may have changed the votes
+                missing = f"the record does not show whether view {view.view - 1} was committed"
         if not view.forced:
-            yield evidence_on(f"view {view.view}", 1, "views", violations)
+            yield evidence_on(f"view {view.view}", 1, "views", violations, missing)
         before = view
+
+
+def _lack_of_votes(view: View, config: View, disks: StoredStates) -> list[Counterexample]:
+    have, total = _count_votes(config, disks, view.view)
+    if config.forced or 2 * have > total:
+        return []
+    text = f"view {view.view} was committed with {have} of {total} votes"
+    return [counterexample(text, view, *disks.values(), at_s=view.at)]
 
 
 def check_views_remembered(record: Record) -> Iterator[Evidence]:

@@ -295,6 +295,14 @@ def test_cluster_that_is_formed_again_counts_its_views_anew(identity):
     assert verdict(identity, [*first, *second]) is Verdict.KEPT
 
 
+@pytest.mark.parametrize(("number", "expected"), [(2, Verdict.BROKEN), (3, Verdict.NOT_JUDGED)])
+def test_view_needs_the_previous_votes_only_if_the_record_has_the_previous_view(number, expected):
+    first = [*knows(1.0, 1), view(2.0, 1, votes={"node1": 1})]
+    later = [*knows(4.0, number, ["node2", "node3"]), view(5.0, number)]
+
+    assert verdict("I7", [*first, *later]) is expected
+
+
 def test_volume_is_known_by_its_disk_when_its_name_goes_to_another():
     removed = owner(1.0, "node1", 7, "Volume1", kind="volume", disk="a")
     added = owner(2.0, "node2", 1, "Volume1", kind="volume", disk="b")
