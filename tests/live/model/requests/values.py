@@ -178,6 +178,7 @@ DRAWN: dict[str, Callable[[Values], object]] = {
     **dict.fromkeys(("createVhd.path", "importVhd.path"), Values.new_vhd),
     **dict.fromkeys(("convertVhd.to", "copyVhd.to", "moveVhd.to"), Values.new_vhd),
     "nodes": Values.nodes,
+    "addCluster.nodes": lambda values: values.some_of(names(values.now.installations, "node")),
     "volume": Values.volume,
     "disk": Values.disk_id,
     "disk_resource": lambda values: values.one_of(names(values.now.disks)),

@@ -48,6 +48,9 @@ BEFORE = {
     "stopVm addVmDisk": "removeVmDisk removeDrive",
     "meter_vms": "resetMetering",
     "lose_quorum": "forceQuorum",
+    "addDisk removeDisk": "clearReservation",
+    "quarantine_node": "clearQuarantine",
+    "block_fencing": "forceDisk",
     "removeVmRole": "makeVmHighlyAvailable",
     "stopNode": "startNode",
     "evictNode": "joinNode clearNode",
@@ -132,12 +135,31 @@ class Walk:
 
     async def lose_quorum(self) -> None:
         for node in self._random.sample(names(await self.api.get("/installations"), "node"), 2):
-            self.log.append(f"fault kill {node}")
-            await self.lab.fault("kill", node)
-        self._has_faults = True
+            await self._kill(node)
         async for _ in Poll(QUORUM_LOSS_S, 0.2):
             if not (await self.api.get("/quorum"))["has_quorum"]:
                 return
+
+    async def quarantine_node(self) -> None:
+        if await self._send_plain("setProperties", {"QuarantineThreshold": 1}):
+            await self._lose_node()
+            await self.lab.heal_all()
+
+    async def block_fencing(self) -> None:
+        await self._kill("san")
+        await self._lose_node()
+
+    async def _lose_node(self) -> None:
+        node = self._random.choice(names(await self.api.get("/nodes")))
+        await self._kill(node)
+        async for _ in Poll(QUORUM_LOSS_S, 0.2):
+            if (await self.api.node(node))["state"] == "Down":
+                return
+
+    async def _kill(self, program: str) -> None:
+        self.log.append(f"fault kill {program}")
+        await self.lab.fault("kill", program)
+        self._has_faults = True
 
     async def _try(self, name: str) -> None:
         values = Values(self._random, await Objects.read(self.api), self.folder)
@@ -214,7 +236,9 @@ class Walk:
             await self._send_plain("joinNode", {"node": server, "force": True})
             return False
         for node in now.nodes:
-            if node["stopped"]:
+            if "Quarantined" in node["status_information"]:
+                await self._send_plain("clearQuarantine", node=node["name"])
+            elif node["stopped"]:
                 await self._send_plain("startNode", node=node["name"])
         if not all(node["state"] in ("Up", "Paused") for node in now.nodes):
             return False
