@@ -22,7 +22,7 @@ Each incident is a [scenario](scenarios.md) that shows the symptom and then appl
 [Windows versions](windows-versions.md) says which facts about Windows are unconfirmed.
 
 ```sh
-hvlab incident list
+hvlab incident list                          # what happens in each
 hvlab incident show slow-failover            # its text, script and topology
 hvlab play slow-failover                     # in virtual time, with the events as they are logged
 hvlab play slow-failover --fabric loopback   # on a live lab, with shortened timers
@@ -59,10 +59,7 @@ def resolve(path: Path) -> Path:
 
 
 def page() -> str:
-    text = INTRODUCTION + "\n| incident | what happens |\n|---|---|\n"
-    for incident in map(read, names()):
-        text += f"| `{incident.name}` | {incident.title} |\n"
-    return text
+    return INTRODUCTION + "\n" + "".join(f"* `{name}`\n" for name in names())
 
 
 if __name__ == "__main__":

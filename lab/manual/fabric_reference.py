@@ -2,6 +2,7 @@
 
 import re
 import sys
+from collections import defaultdict
 from pathlib import Path
 
 from lab.topology.fabric_support import FABRIC_NAMES, SETTINGS, Applied, Unsupported
@@ -16,11 +17,15 @@ def _cell(cell: Applied | Unsupported) -> str:
 
 
 def render() -> str:
-    lines = [HEADER, f"|---{'|---' * len(FABRIC_NAMES)}|\n"]
+    """Return the table. Settings that every fabric treats alike share a row."""
+    titles: dict[tuple[str, ...], list[str]] = defaultdict(list)
     for setting in SETTINGS.values():
-        title = setting.title[0].upper() + setting.title[1:]
-        cells = (_cell(setting.cells[name]) for name in FABRIC_NAMES)
-        lines.append(f"| {title} | {' | '.join(cells)} |\n")
+        cells = tuple(_cell(setting.cells[name]) for name in FABRIC_NAMES)
+        titles[cells].append(setting.title)
+    lines = [HEADER, f"|---{'|---' * len(FABRIC_NAMES)}|\n"]
+    for cells, alike in titles.items():
+        title = ", ".join(alike)
+        lines.append(f"| {title[0].upper()}{title[1:]} | {' | '.join(cells)} |\n")
     return "".join(lines)
 
 

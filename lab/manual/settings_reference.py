@@ -1,7 +1,8 @@
 """Writes docs/reference/vm-settings.md from the tables of settings. `make docs` runs it."""
 
 import sys
-from collections.abc import Iterable
+from collections import defaultdict
+from collections.abc import Collection, Iterable
 from pathlib import Path
 
 from protocol.units import exact_size
@@ -30,18 +31,21 @@ and is a [gap](powershell.md#gaps) in a script. |
 | refused for Linux | It is refused for a Linux guest, and descriptive for a synthetic one, \
 which has no firmware or processor to show it. |
 
-A lab, an export or a checkpoint of an earlier release keeps the refused values that it has. They
-have no effect, and can be set back to the default. Replica, Fibre Channel, GPUs, shielding and
-resource pools have no settings: [their cmdlets are refused](hyper-v.md#what-is-ignored-or-refused).
+The last table says [why each is refused](#why-settings-are-refused). Replica, Fibre Channel, GPUs,
+shielding and resource pools have no settings:
+[their cmdlets are refused](hyper-v.md#what-is-ignored-or-refused).
 
 The name of a VM's setting is its key in [topologies](topology.md), in the [API](api.md) and in
 `Set-VM -Setting`. With hyphens it is an option: `hvlab vm set web01 --processor-count 2`.
+
+A setting with the default `true` or `false` takes either. Settings may change at any time, unless
+their row says otherwise.
 """
 _WHEN = {
     When.AT_CREATION: "never",
     When.OFF: "while off",
     When.OFF_OR_SAVED: "while off or saved",
-    When.ALWAYS: "at any time",
+    When.ALWAYS: "",
 }
 
 
@@ -53,7 +57,8 @@ def _kind(setting: VmSetting) -> str:
     return "refused for Linux" if setting.unemulated.only_linux else "refused"
 
 
-def _row(setting: VmSetting) -> str:
+def _cells(setting: VmSetting) -> dict[str, str]:
+    """Return the setting's row, by the titles of the columns."""
     default, expected = setting.default, setting.expected
     if setting.kind is Kind.MEMORY:
         default = exact_size(int(default)) if default else default
@@ -63,32 +68,52 @@ def _row(setting: VmSetting) -> str:
     shown = "required" if default is None else f"`{default}`" if default != "" else "none"
     if setting.name in CLUSTER_DEFAULTS:
         shown = "the cluster's"
-    cells = (
-        f"`{setting.name}`",
-        _kind(setting),
-        shown.lower() if setting.kind is Kind.FLAG else shown,
-        expected,
-        _WHEN[setting.changes],
-        setting.description if setting.unemulated else setting.help,
-    )
+    is_flag = setting.kind is Kind.FLAG
+    return {
+        "Name": f"`{setting.name}`",
+        "Kind": _kind(setting),
+        "Default": shown.lower() if is_flag else shown,
+        "Values": "" if is_flag else expected,
+        "May change": _WHEN[setting.changes],
+        "Meaning": setting.help,
+    }
+
+
+def _line(cells: Iterable[str]) -> str:
     return f"| {' | '.join(cells)} |\n"
 
 
-def _table(title: str, settings: Iterable[VmSetting]) -> str:
-    head = "| Name | Kind | Default | Values | May change | Meaning |\n|---|---|---|---|---|---|\n"
-    return f"\n## {title}\n\n{head}{''.join(map(_row, settings))}"
+def _table(title: str, rows: list[dict[str, str]]) -> str:
+    columns = [column for column in rows[0] if any(row[column] for row in rows)]
+    head = _line(columns) + "|---" * len(columns) + "|\n"
+    body = "".join(_line(row[column] for column in columns) for row in rows)
+    return f"\n## {title}\n\n{head}{body}"
+
+
+def _refusals(settings: Iterable[VmSetting]) -> list[dict[str, str]]:
+    """Return a row for each reason, with the settings that share it."""
+    names: dict[tuple[str, str], list[str]] = defaultdict(list)
+    for setting in settings:
+        if refusal := setting.unemulated:
+            scope = "for a Linux guest, " if refusal.only_linux else ""
+            names[scope + refusal.reason, refusal.remedy].append(f"`{setting.name}`")
+    return [
+        {"Settings": " ".join(refused), "Because": reason, "Instead": remedy}
+        for (reason, remedy), refused in names.items()
+    ]
 
 
 def render() -> str:
-    by_page = sorted(SETTINGS.values(), key=lambda setting: setting.page)
-    tables = (
-        _table("VMs", by_page),
-        _table("Hosts", HOST_SETTINGS.values()),
-        _table("Network adapters", ADAPTER_SETTINGS.values()),
-        _table("Virtual switches", SWITCH_SETTINGS.values()),
-        _table("Hard drives", HARD_DRIVE_SETTINGS.values()),
-    )
-    return INTRODUCTION + "".join(tables)
+    sections: dict[str, Collection[VmSetting]] = {
+        "VMs": sorted(SETTINGS.values(), key=lambda setting: setting.page),
+        "Hosts": HOST_SETTINGS.values(),
+        "Network adapters": ADAPTER_SETTINGS.values(),
+        "Virtual switches": SWITCH_SETTINGS.values(),
+        "Hard drives": HARD_DRIVE_SETTINGS.values(),
+    }
+    tables = [_table(title, list(map(_cells, settings))) for title, settings in sections.items()]
+    refusals = _refusals(setting for settings in sections.values() for setting in settings)
+    return INTRODUCTION + "".join(tables) + _table("Why settings are refused", refusals)
 
 
 def main() -> None:

@@ -6,7 +6,8 @@
 import json
 import re
 import textwrap
-from collections import Counter
+from collections import Counter, defaultdict
+from collections.abc import Sequence
 from pathlib import Path
 
 from tests.support import windows_facts
@@ -74,26 +75,25 @@ def _tables(rows):
         f"parameters, {counts['real']} are real, {counts['stored']} stored, "
         f"{counts['ignored']} ignored and {counts['refused']} refused."
     )
-    yield from _head("cmdlet", "since", *PARAMETER_COLUMNS)
-    without_remarks = []
+    alike = defaultdict(list)
     for row in emulated:
         parameters = [item for item in row["Parameters"] if item["Name"] != "Credential"]
-        cells = [row["Options"].get("since", ""), *_cells(parameters, PARAMETER_COLUMNS)]
-        if any(cells):
-            yield _line(_names([row]), *cells)
-        else:
-            without_remarks.append(row)
+        alike[row["Options"].get("since", ""), *_cells(parameters, PARAMETER_COLUMNS)].append(row)
+    without_remarks = alike.pop(("",) * (1 + len(PARAMETER_COLUMNS)))
+    lines = [(_names(same), *cells) for cells, same in alike.items()]
+    yield from _table(("cmdlet", "since", *PARAMETER_COLUMNS), lines)
     yield ""
     yield "These cmdlets are emulated too, and have no entry in any of those columns:"
     yield from textwrap.wrap(_names(without_remarks), 120, break_on_hyphens=False)
     yield ""
     yield "All other cmdlets are refused. Their error and their `Get-Help` give the reason."
 
-    yield from _head("type", *PROPERTY_COLUMNS)
-    for row in of_kind(rows, "type"):
-        if row["Children"]:
-            name = row["Name"].rpartition(".")[2]
-            yield _line(f"`{name}`", *_cells(row["Children"], PROPERTY_COLUMNS))
+    lines = [
+        (f"`{row['Name'].rpartition('.')[2]}`", *_cells(row["Children"], PROPERTY_COLUMNS))
+        for row in of_kind(rows, "type")
+        if row["Children"]
+    ]
+    yield from _table(("type", *PROPERTY_COLUMNS), lines)
 
 
 def _column(row):
@@ -113,8 +113,11 @@ def _label(row):
     return f"**`{row['Name']}`**" if writes_through else f"`{row['Name']}`"
 
 
-def _head(*titles):
-    return ["", _line(*titles), "|---" * len(titles) + "|"]
+def _table(titles: Sequence[str], lines: Sequence[Sequence[str]]) -> list[str]:
+    """Return the lines of a table, without the columns that are empty."""
+    columns = [column for column in zip(titles, *lines, strict=True) if any(column[1:])]
+    head, *body = (_line(*cells) for cells in zip(*columns, strict=True))
+    return ["", head, "|---" * len(columns) + "|", *body]
 
 
 def _line(*cells):
