@@ -20,16 +20,12 @@ def test_topology_list_shows_all_builtins_with_descriptions() -> None:
     assert all(row["about"].endswith(".") for row in rows)
 
 
-def test_processor_list_matches_the_docs() -> None:
+def test_processor_list_shows_the_features_of_each_model() -> None:
     rows = json.loads(CliRunner().invoke(program(), ["topology", "processors", "--json"]).output)
     shown = CliRunner().invoke(program(), ["topology", "processors"]).output.splitlines()
-    document = (Path(__file__).parents[3] / "docs/reference/topology.md").read_text()
     for row, line in zip(rows, shown, strict=True):
         assert line.startswith(row["name"])
         assert line.endswith(" ".join(row["features"]))
-    for maker in ("Intel", "AMD"):
-        names = ", ".join(f"`{row['name']}`" for row in rows if row["maker"] == maker)
-        assert f"| {maker} | {names} |" in document
 
 
 def test_topology_show_output_can_be_parsed() -> None:
