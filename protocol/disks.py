@@ -21,6 +21,9 @@ RegistrationKey = NewType("RegistrationKey", bytes)
 Seven identify the cluster and the incarnation; the last is the generation.
 """
 
+VOLUME_BYTES_MIN = 16 * 1024 * 1024
+"""Smallest LUN that can hold a volume: the journal, the tables and one file must fit."""
+
 NO_EPOCH = Epoch(0)
 NO_KEY = RegistrationKey(b"")
 KEY_BYTES = 8

@@ -45,7 +45,8 @@ async def create(page: Page, vm: str) -> None:
         await _run(page, vm, "POST", "", {"name": text_of(name) or None, "memory": wanted})
 
     with Dialog(page, f"Take a Checkpoint of {vm}", submit, "Take"):
-        name = text_field("Name", "", "Empty for the VM's name and the time").props("autofocus")
+        name = text_field("Name", "", "Empty for the VM's name and the time", api="name")
+        name.props("autofocus")
         memory = check_field("Include its memory", is_usual)
         memory.enabled = has_memory
         hint("A running guest is paused until the checkpoint is written.")
@@ -71,7 +72,8 @@ async def export(page: Page, vm: str, id: str, name: str) -> None:
 
     with Dialog(page, "Export Checkpoint", submit, "Export"):
         ui.label(f"{vm} is exported as it was at {name}.")
-        folder = text_field("Folder", "", "An absolute path on its node").props("autofocus")
+        folder = text_field("Folder", "", "An absolute path on its node", api="folder")
+        folder.props("autofocus")
 
 
 async def delete(page: Page, vm: str, id: str, name: str, subtree: bool) -> None:

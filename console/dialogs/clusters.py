@@ -30,6 +30,7 @@ from console.model.panes import Note
 from console.model.scripts.lines import SHELLS, Line, ps, sh_remark
 from console.model.state import CLUSTER, PROPERTIES, Data
 from console.server import preview
+from console.server.changes import Change, in_turn
 from protocol.error_codes import ErrorCode
 from protocol.naming import HOST_NAME_HINT, is_host_name, same_name
 from protocol.units import plural
@@ -145,7 +146,7 @@ async def create(page: Page) -> None:
         run = ValidationRun(wizard)
         validating = ui.element().classes("hv-stack")
     with wizard.step("Access Point for Administering the Cluster", on_next=check_name):
-        name = text_field("Cluster Name", f"Cluster{len(existing) + 1}")
+        name = text_field("Cluster Name", f"Cluster{len(existing) + 1}", api="name")
     with wizard.step("Confirmation", on_enter=show_confirmation, on_next=form):
         confirmation = ui.element()
         takes_witness = check_field(TAKE_WITNESS, True)
@@ -197,8 +198,9 @@ async def add_node(page: Page) -> None:
             await page.api.post("/nodes", {"node": name, "force": force.value})
 
     async def submit() -> None:
+        changes = [Change(f"add {name}", partial(add, name)) for name in picker.require_installed()]
         try:
-            await preview.in_turn(partial(add, name) for name in picker.require_installed())
+            await in_turn(page.api, changes)
         except RequestRefused as exc:
             force.visible |= exc.code == ErrorCode.VALIDATION_FAILED
             raise
@@ -246,7 +248,7 @@ async def properties(page: Page) -> None:
         fields = []
         for row in rows:
             limits = "" if row["least"] is None else f" ({format_range(row)})"
-            fields.append(text_field(row["name"], str(row["value"])))
+            fields.append(text_field(row["name"], str(row["value"]), api=row["name"]))
             hint(row["meaning"] + limits).classes("hv-field-hint")
 
 

@@ -17,7 +17,9 @@ class DvdList:
         self._dialog, self._vm, self._is_off = dialog, row["name"], is_off
         self._api, self._is_editable = dialog.page.api, not dialog.page.read_only
         self._list = ui.element().classes("hv-list")
-        self._iso = text_field("Image file", "", r"Such as C:\ClusterStorage\Volume1\setup.iso")
+        self._iso = text_field(
+            "Image file", "", r"Such as C:\ClusterStorage\Volume1\setup.iso", api="path"
+        )
         add = button("Add DVD drive", lambda: dialog.act("Add DVD drive", self._add))
         self._iso.enabled, add.enabled = self._is_editable, is_off
         hint("Changes take effect at once. A VM runs only on nodes that can open its image files.")

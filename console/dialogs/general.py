@@ -43,7 +43,7 @@ def rename(
             await apply(required_text(name))
 
     with Dialog(page, title, submit, "Rename"):
-        name = text_field("New name", old).props("autofocus")
+        name = text_field("New name", old, api="name SharedVolumesRoot").props("autofocus")
         hint(remark)
 
 

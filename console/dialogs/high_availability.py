@@ -15,7 +15,7 @@ from console.frame.widgets import Grid, Notice
 from console.model.cells import GOOD, WARN, state_cell, vm_state, words
 from console.model.panes import Note, Row, Table
 from console.model.state import Data
-from console.server.preview import in_turn
+from console.server.changes import Change, in_turn
 
 LISTED_MAX = 200
 
@@ -62,7 +62,12 @@ async def configure(page: Page, vm: str = "") -> None:
             show_report(page, report)
 
     async def apply() -> None:
-        await in_turn(partial(make_available, name) for name in picker.ticked if name not in done)
+        changes = [
+            Change(f"make {name} highly available", partial(make_available, name))
+            for name in picker.ticked
+            if name not in done
+        ]
+        await in_turn(page.api, changes)
 
     with wizard.step("Before You Begin"):
         ui.label(
@@ -79,7 +84,7 @@ async def configure(page: Page, vm: str = "") -> None:
             for name in names
         }
         empty = "There is no virtual machine that is not yet highly available."
-        picker = CheckList("Virtual machines", remarks, (vm,), empty)
+        picker = CheckList("Virtual machines", remarks, (vm,), empty, api="vms")
         if len(names) < len(candidates):
             hint(f"These are the first {LISTED_MAX}. For another, use its own menu.")
     with wizard.step("Confirmation", on_enter=show_confirmation, on_next=apply):

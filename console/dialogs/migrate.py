@@ -36,14 +36,16 @@ async def migrate_dialog(page: Page, vm: str) -> None:
 
     with Dialog(page, f"Live migrate {vm}", submit, "Migrate"):
         nodes = {BEST_NODE: "Best possible node"} | {name: name for name in others}
-        node = choice_field("Destination node", nodes, BEST_NODE)
+        node = choice_field("Destination node", nodes, BEST_NODE, api="to")
         limits = {
             "none": "As fast as the cluster allows",
             "slow": f"Slow enough to watch: {slow}, up to about {seconds} s",
             "custom": "Another limit",
         }
         limit = radio_field("Rate limit", limits, "none")
-        custom = text_field("Limit", "118MB/s", "For example 50MB/s or 1Gbit/s")
+        custom = text_field(
+            "Limit", "118MB/s", "For example 50MB/s or 1Gbit/s", api="rate rate_bytes_per_s"
+        )
         custom.bind_visibility_from(limit, "value", value="custom")
         hint(f"{vm} keeps running on {row['node']} while its memory is copied.")
 

@@ -15,6 +15,7 @@ from console.frame.fields import (
     radio_field,
     text_field,
 )
+from console.frame.marks import sent_as
 from console.frame.page import Page
 from console.frame.registry import Command
 from console.frame.widgets import Notice
@@ -69,7 +70,7 @@ class MigrationNetworks:
         elif ordering.chosen == self._initial.chosen:
             return
         elif not ordering.chosen:
-            raise UsageError("Select at least one network for live migration.")
+            raise UsageError("Cluster networks: select at least one network for live migration.")
         saved = await self._page.api.put("/migration-networks", body)
         for warning in saved["warnings"]:
             self._page.notify(warning, WARN)
@@ -102,11 +103,12 @@ async def properties(page: Page, name: str) -> None:
 
     with Dialog(page, f"{name} Properties", None if page.read_only else submit):
         hint(_remark(row))
-        role = radio_field("Cluster use", ROLES, row["role"])
+        role = radio_field("Cluster use", ROLES, row["role"], api="role")
         ui.label("Metric").classes("hv-label")
         automatic = check_field("Assign the metric automatically", row["auto_metric"])
+        sent_as(automatic, "auto_metric")
         remark = "The network with the lowest metric carries CSV traffic"
-        metric = text_field("Metric", str(row["metric"]), remark)
+        metric = text_field("Metric", str(row["metric"]), remark, api="metric")
         metric.bind_enabled_from(automatic, "value", lambda is_on: not is_on)
 
 

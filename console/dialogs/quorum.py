@@ -116,7 +116,8 @@ async def configure(page: Page) -> None:
     with wizard.step(
         "Configure Storage Witness", on_next=check, applies=lambda: mode.value in DISK_MODES
     ):
-        disk = radio_field("Witness disk", options, next(iter(options), None))
+        disk = radio_field("Witness disk", options, next(iter(options), None), api="path")
+        disk.bind_visibility_from(mode, "value", lambda chosen: chosen in DISK_MODES)
         if not options:
             hint("The cluster has no free disk that all nodes can reach.")
     with wizard.step(
@@ -124,12 +125,15 @@ async def configure(page: Page) -> None:
     ):
         current = witness["path"] if witness and witness["kind"] == "FileShare" else ""
         remark = "A folder that every node reaches by this path, such as /srv/witness"
-        share = text_field("Shared Folder Path", current, remark)
+        share = text_field("Shared Folder Path", current, remark, api="path")
+        share.bind_visibility_from(mode, "value", value=SHARE_MODE)
     with wizard.step("Configure Cloud Witness", on_next=check, applies=lambda: mode.value == CLOUD):
         known = cloud_witness.parameters(witness["name"]) if is_cloud else {}
-        account = text_field("Azure storage account name", known.get("AccountName", ""))
+        account = text_field(
+            "Azure storage account name", known.get("AccountName", ""), api="account"
+        )
         default = known.get("EndpointInfo", cloud_witness.DEFAULT_ENDPOINT)
-        endpoint = text_field("Azure service endpoint", default)
+        endpoint = text_field("Azure service endpoint", default, api="endpoint")
         hint("A folder of the lab stands in for the account, so no key is needed.")
     with wizard.step("Confirmation", on_enter=show_confirmation, on_next=apply):
         confirmation = ui.element()

@@ -10,7 +10,7 @@ from cli.paths import path
 from console.frame.dialog import Dialog, button
 from console.frame.fields import CheckList
 from console.model.state import Data
-from console.server.preview import in_turn
+from console.server.changes import Change, in_turn
 
 INSTALL = "Install Failover Clustering on the selected servers"
 
@@ -30,7 +30,7 @@ class ServerList:
         self._servers = {row["node"]: row for row in servers}
         remarks = {name: _remark(row) for name, row in self._servers.items()}
         empty = "There is no such server: every connected one belongs to a cluster."
-        self._list = CheckList("Servers", remarks, ticked, empty)
+        self._list = CheckList("Servers", remarks, ticked, empty, api="node nodes")
         with ui.element().classes("hv-row") as self._offer:
             button(INSTALL, lambda: dialog.act(INSTALL, self._install))
         self._offer.visible = bool(self._lacking(self._servers))
@@ -53,5 +53,9 @@ class ServerList:
             self._servers[name] = await self._dialog.page.api.patch(where, body)
             self._list.remarks[name].text = _remark(self._servers[name])
 
-        await in_turn(partial(install, name) for name in self._lacking(self.require()))
+        changes = [
+            Change(f"install the feature on {name}", partial(install, name))
+            for name in self._lacking(self.require())
+        ]
+        await in_turn(self._dialog.page.api, changes)
         self._offer.visible = bool(self._lacking(self._servers))

@@ -14,8 +14,10 @@ from console.frame.registry import Command
 from console.model import disks, targets
 from console.model.state import PROPERTIES, Data
 from console.model.targets import Target
-from console.server.preview import in_turn
+from console.server.changes import Change, in_turn
+from protocol.disks import VOLUME_BYTES_MIN
 from protocol.error_codes import ErrorCode
+from protocol.units import exact_size
 
 TERMS = (
     "Shared volumes are only for the files of this cluster's virtual machines.",
@@ -49,7 +51,7 @@ def _disk_list(rows: list[Data]) -> CheckList:
         for row in rows
     }
     empty = "There is no free disk that all nodes reach."
-    return CheckList("Available disks", remarks, (), empty, labels)
+    return CheckList("Available disks", remarks, (), empty, labels, api="disk")
 
 
 async def _current(page: Page, name_or_id: str) -> Data:
@@ -62,11 +64,17 @@ async def _add(page: Page, disk: str) -> None:
         await page.api.post("/disks", {"disk": disk})
 
 
+def _adding(page: Page, disk: str, row: Data) -> Change:
+    return Change(f"add {disks.name(row)} to the cluster", partial(_add, page, disk))
+
+
 async def add_disk(page: Page) -> None:
     rows = [row for row in await page.api.get("/disks") if not row["clustered"]]
 
     async def submit() -> None:
-        await in_turn(partial(_add, page, disk) for disk in picker.require("disk"))
+        by_key = {disks.key(row): row for row in rows}
+        changes = [_adding(page, disk, by_key[disk]) for disk in picker.require("disk")]
+        await in_turn(page.api, changes)
 
     with Dialog(page, "Add Disks to a Cluster", submit, style="hv-wide"):
         ui.label("Select the disks to add to Available Storage.")
@@ -84,20 +92,29 @@ async def add_storage(page: Page) -> None:
     rows = [row for row in await page.api.get("/disks") if row["role"] in ("", "Available Storage")]
 
     async def submit() -> None:
-        # The cluster would refuse to format such a disk only after it has been added.
+        changes = []
         for disk in picker.require("disk"):
             row = await _current(page, disk)
+            # The cluster would refuse these two only after the disk has been added.
+            if row["size_bytes"] < VOLUME_BYTES_MIN:
+                raise UsageError(
+                    f"Available disks: {disks.name(row)} is too small, because a shared volume "
+                    f"needs {exact_size(VOLUME_BYTES_MIN)}. Untick it."
+                )
             if row["content"] in NEED_FORMATTING and not force.value:
                 force.visible = True
                 raise UsageError(
                     f"Available disks: {disks.name(row)} holds data that formatting would "
                     "destroy. Untick it, or agree to format it."
                 )
-        steps = (_add, partial(_share, force=bool(force.value)))
-        try:
-            await in_turn(
-                partial(step, page, disk) for disk in picker.require("disk") for step in steps
+            sharing = Change(
+                f"make {disks.name(row)} a shared volume",
+                partial(_share, page, disk, bool(force.value)),
+                needs_previous=not row["clustered"],
             )
+            changes += [_adding(page, disk, row), sharing]
+        try:
+            await in_turn(page.api, changes)
         except RequestRefused as exc:
             force.visible |= exc.code == ErrorCode.DISK_NOT_BLANK
             raise

@@ -18,7 +18,7 @@ from console.frame.fields import (
 from console.frame.page import Page
 from console.frame.registry import Command
 from console.model.ordering import Ordering
-from console.server.preview import in_turn
+from console.server.changes import Change, in_turn
 
 NOT_SET = 0xFFFFFFFF
 TABS = ("General", "Failover", "Network for live migration")
@@ -41,9 +41,14 @@ async def properties(page: Page, vm: str) -> None:
         }
         if changes := {name: value for name, value in wanted.items() if value != before[name]}:
             await page.api.patch(where, {"settings": changes})
+            before.update(changes)  # the dialog stays open if the networks are refused
 
     async def submit() -> None:
-        await in_turn((save, migration.save))
+        changes = (
+            Change(f"save the properties of {vm}", save),
+            Change("save the networks for live migration", migration.save),
+        )
+        await in_turn(page.api, changes)
 
     title = f"{vm} Properties"
     with Dialog(page, title, None if page.read_only else submit, style="hv-wide"):
@@ -51,7 +56,9 @@ async def properties(page: Page, vm: str) -> None:
             general, failover, network = (ui.tab(label) for label in TABS)
         with ui.tab_panels(tabs, value=general, animated=False):
             with ui.tab_panel(general):
-                description = text_field("Description", str(before["Description"]))
+                description = text_field(
+                    "Description", str(before["Description"]), api="Description"
+                )
                 ui.label("Preferred owners").classes("hv-label")
                 ordering = Ordering.of(group["preferred_owners"], page.state.nodes)
                 states = {name: row["state"] for name, row in page.state.nodes.items()}
@@ -63,8 +70,11 @@ async def properties(page: Page, vm: str) -> None:
                     "Maximum failures in the specified period",
                     "" if limit == NOT_SET else str(limit),
                     "Leave it empty for one less than the number of nodes",
+                    api="FailoverThreshold",
                 )
-                period = text_field("Period (hours)", str(before["FailoverPeriod"]))
+                period = text_field(
+                    "Period (hours)", str(before["FailoverPeriod"]), api="FailoverPeriod"
+                )
                 choices = {0: "Prevent failback", 1: "Allow failback to the preferred owner"}
                 failback = radio_field("Failback", choices, before["AutoFailbackType"])
             with ui.tab_panel(network):

@@ -24,6 +24,7 @@ from console.frame.fields import (
     text_field,
     text_of,
 )
+from console.frame.marks import sent_as
 from console.frame.page import Page
 from console.frame.registry import Command
 from console.frame.widgets import Notice
@@ -65,7 +66,7 @@ def _unused_name(state: ClusterState) -> str:
 def _switch_field(switches: list[Data], current: str = NO_SWITCH) -> ui.select:
     names = [*(row["name"] for row in switches), *filter(None, [current])]
     options = {NO_SWITCH: "Not connected"} | {name: name for name in names}
-    return choice_field("Virtual network", options, current)
+    return choice_field("Virtual network", options, current, api="switch")
 
 
 class _GuestFields:
@@ -76,10 +77,12 @@ class _GuestFields:
         with ui.element().classes("hv-columns") as synthetic:
             self._workload = choice_field("What the guest does", WORKLOADS, LIGHT)
             self._workload.style("flex: 2").on_value_change(self._connect)
-            self._in_use = text_field("In use", "32MiB", "RAM that it uses; empty for all")
+            self._in_use = text_field(
+                "In use", "32MiB", "RAM that it uses; empty for all", api="memory_in_use"
+            )
         synthetic.bind_visibility_from(kind, "value", value="synthetic")
         with ui.element().classes("hv-columns").bind_visibility_from(kind, "value", value="linux"):
-            self._files = {key: text_field(label) for key, label in LINUX_FILES.items()}
+            self._files = {key: text_field(label, api=key) for key, label in LINUX_FILES.items()}
         self._from_disk = check_field("Boot from the disk image")
         note = hint("Leave empty for the built-in Linux, or give absolute paths on the nodes.")
         for element in (self._from_disk, note):
@@ -96,7 +99,7 @@ class _GuestFields:
         if self._kind.value != "linux":
             if self._workload.value == WEB_SERVER and not self._switch.value:
                 raise UsageError(
-                    "A web server needs a virtual network: choose one, or create one in the "
+                    "Virtual network: a web server needs one. Choose one, or create one in the "
                     "Virtual Switch Manager of each node."
                 )
             return {
@@ -135,25 +138,33 @@ async def create(page: Page, on_node: str) -> None:
 
     with Dialog(page, "New Virtual Machine", submit, "Create", style="hv-wide"):
         with ui.element().classes("hv-columns"):
-            name = text_field("Name", _unused_name(state)).props("autofocus")
+            name = text_field("Name", _unused_name(state), api="name").props("autofocus")
             up = {
                 node_name: node_name
                 for node_name, row in state.nodes.items()
                 if row["state"] == "Up"
             }
             chosen = on_node if on_node in up else ANY_NODE
-            node = choice_field("Node", {ANY_NODE: "Best possible node"} | up, chosen)
+            node = choice_field("Node", {ANY_NODE: "Best possible node"} | up, chosen, api="node")
         with ui.element().classes("hv-columns"):
             with ui.element().classes("hv-stack").style("flex: 2"):
-                memory = text_field("Memory", "256MiB", presets=MEMORY_PRESETS)
-            generation = choice_field("Generation", {"1": "1", "2": "2 (UEFI)"}, "1")
+                memory = text_field(
+                    "Memory", "256MiB", presets=MEMORY_PRESETS, api="memory memory_bytes"
+                )
+            generation = choice_field(
+                "Generation", {"1": "1", "2": "2 (UEFI)"}, "1", api="generation"
+            )
             generation.visible = state.supports("generation_2")
         with ui.element().classes("hv-columns"):
-            location = choice_field("Location", locations, next(iter(locations)))
-            disk = text_field("Virtual hard disk", "", "A size such as 64MiB, or empty for none")
+            location = choice_field("Location", locations, next(iter(locations)), api="volume")
+            disk = text_field(
+                "Virtual hard disk", "", "A size such as 64MiB, or empty for none", api="disks"
+            )
         with ui.element().classes("hv-columns"):
             disk_kind = choice_field("Disk type", DISK_KINDS, "dynamic")
-            parent = text_field("Differencing disk of", "", "A parent such as Volume1/base.vhd")
+            parent = text_field(
+                "Differencing disk of", "", "A parent such as Volume1/base.vhd", api="parents"
+            )
         with ui.element().classes("hv-columns"):
             switch = _switch_field(switches)
             kind = choice_field("Operating system", GUESTS, "synthetic")
@@ -169,7 +180,7 @@ class _DiskList:
         self._dialog, self._vm, self._is_editable = dialog, row["name"], is_editable
         self._list = ui.element().classes("hv-list")
         with ui.element().classes("hv-columns"):
-            self._size = text_field("Size of a new disk", "64MiB")
+            self._size = text_field("Size of a new disk", "64MiB", api="size")
             self._kind = choice_field("Type", DISK_KINDS, "dynamic")
             add = button("Add disk", lambda: dialog.act("Add disk", self._add))
         self._size.enabled = self._kind.enabled = add.enabled = is_editable
@@ -207,7 +218,8 @@ class _DiskList:
             await self._change("resize", disk, size=size_of(size))
 
         with Dialog(self._dialog.page, "Resize Disk", submit, "Resize"):
-            size = text_field("New size", "", "A size such as 200GiB").props("autofocus")
+            size = text_field("New size", "", "A size such as 200GiB", api="size")
+            size.props("autofocus")
 
     def _merge(self, disk: VmDisk) -> None:
         text = (
@@ -266,6 +278,7 @@ class SettingField:
         else:
             self._field = text_field(setting.label, str(self._stored))
         self._field.enabled = is_editable
+        sent_as(self._field, f"{setting.name} {setting.key}")
         with ui.element().classes("hv-setting-help"):
             hint(help_text)
             if setting.caveat:
@@ -336,13 +349,15 @@ async def rename_vm(page: Page, vm: str) -> None:
 class _DestinationFields:
     """A shared volume other than `home`, or a folder on a node's drive C:."""
 
-    def __init__(self, state: ClusterState, home: str) -> None:
+    def __init__(self, state: ClusterState, home: str, api: str) -> None:
         places = {
             name: on_drive_c(row["path"]) for name, row in state.volumes.items() if name != home
         }
         places[LOCAL] = "A folder on the node's local disk"
-        self._place = choice_field("Destination", places, next(iter(places)))
-        self._folder = text_field("Folder", r"C:\VMs", "The VM is not highly available there")
+        self._place = choice_field("Destination", places, next(iter(places)), api=api)
+        self._folder = text_field(
+            "Folder", r"C:\VMs", "The VM is not highly available there", api=api
+        )
         self._folder.bind_visibility_from(self._place, "value", value=LOCAL)
 
     @property
@@ -364,7 +379,7 @@ async def move_storage(page: Page, vm: str) -> None:
 
     with Dialog(page, f"Move the Storage of {vm}", submit, "Move"):
         _show_home(row)
-        destination = _DestinationFields(page.state, row["home"])
+        destination = _DestinationFields(page.state, row["home"], api="to")
 
 
 async def move_with_storage(page: Page, vm: str) -> None:
@@ -380,8 +395,8 @@ async def move_with_storage(page: Page, vm: str) -> None:
 
     with Dialog(page, f"Move {vm} with Its Storage", submit, "Move"):
         _show_home(row)
-        node = choice_field("Destination node", others, next(iter(others), None))
-        destination = _DestinationFields(page.state, row["home"])
+        node = choice_field("Destination node", others, next(iter(others), None), api="to")
+        destination = _DestinationFields(page.state, row["home"], api="storage")
         hint(f"{vm} keeps running while its disks are copied, and is then live migrated.")
 
 

@@ -8,10 +8,11 @@ from nicegui import ui
 
 from cli.errors import CliError, Inconclusive
 from console.frame.commands import CommandPane
+from console.frame.marks import clear_marks, mark_field
 from console.frame.widgets import Notice
 from console.model.cells import BAD, WARN, sentence
 from console.model.panes import Note
-from console.server.preview import Work, in_turn
+from console.server.preview import Work, record_each
 
 if TYPE_CHECKING:
     from console.frame.page import Page
@@ -26,8 +27,8 @@ def button(label: str, on_click: Callable[[], object], style: str = "") -> ui.bu
     return made.props("unelevated no-caps :ripple=false").classes(f"hv-button {style}")
 
 
-def error_note(error: CliError) -> Note:
-    text = " ".join([sentence(str(error)), *getattr(error, "__notes__", ())])
+def error_note(error: CliError, message: str = "") -> Note:
+    text = " ".join([sentence(message or str(error)), *getattr(error, "__notes__", ())])
     if isinstance(error, Inconclusive):
         return Note(WARN, text, title="The outcome is unknown")
     return Note(BAD, text)
@@ -123,13 +124,15 @@ class Dialog:
             return False
         self._busy = self.commands.is_frozen = True
         self._error.clear()
+        clear_marks(self.body)
         self.ok.props("loading")
         try:
             await work()
         except CliError as exc:
             if self.is_open:
+                message = mark_field(self.body, exc)
                 with self._error:
-                    Notice(self.page).classes("hv-dialog-error").show(error_note(exc))
+                    Notice(self.page).classes("hv-dialog-error").show(error_note(exc, message))
             else:  # the user did not wait, but must still learn of it
                 show_error(self.page, self._dialog.props["aria-label"], exc)
             return False
@@ -218,7 +221,7 @@ class Wizard(Dialog):
         """Preview the remaining pages. After the last change, the commands stay as they are."""
         steps = self._steps[self._at :]
         self.commands.is_frozen = not any(step.on_next for step in steps)
-        await in_turn(step.on_next for step in steps if step.on_next and step.applies())
+        await record_each(step.on_next for step in steps if step.on_next and step.applies())
 
     async def _advance(self) -> None:
         step = self._steps[self._at]

@@ -8,14 +8,18 @@ from nicegui import ui
 
 from cli.errors import UsageError
 from console.frame.dialog import button
+from console.frame.marks import sent_as
 from console.model.ordering import Ordering
 from protocol.units import parse_rate, parse_size
 
 
 def text_field(
-    label: str, value: str = "", hint: str = "", presets: Iterable[str] = ()
+    label: str, value: str = "", hint: str = "", presets: Iterable[str] = (), *, api: str = ""
 ) -> ui.input:
-    """Add a text field. Each preset gets a button that fills it in."""
+    """Add a text field. Each preset gets a button that fills it in.
+
+    Here and below, `api` has the API's names for the field, separated by spaces.
+    """
     field = ui.input(label, value=value).props("outlined dense stack-label autocomplete=off")
     if hint:
         field.props["hint"] = hint
@@ -23,7 +27,7 @@ def text_field(
         with ui.element().classes("hv-row").style("margin-top: -6px"):
             for preset in presets:
                 button(preset, partial(field.set_value, preset), "hv-small")
-    return field
+    return sent_as(field, api)
 
 
 def text_of(field: ui.input) -> str:
@@ -63,14 +67,14 @@ def _parsable_text(field: ui.input, parse: Callable[[str], object]) -> str:
     return text_of(field)
 
 
-def choice_field(label: str, options: Mapping[Any, str], value: Any) -> ui.select:
-    field = ui.select(dict(options), label=label, value=value)
+def choice_field(label: str, options: Mapping[Any, str], value: Any, *, api: str = "") -> ui.select:
+    field = sent_as(ui.select(dict(options), label=label, value=value), api)
     return field.props("outlined dense stack-label options-dense transition-duration=0")
 
 
-def radio_field(label: str, options: Mapping[Any, str], value: Any) -> ui.radio:
+def radio_field(label: str, options: Mapping[Any, str], value: Any, *, api: str = "") -> ui.radio:
     ui.label(label).classes("hv-label")
-    field = ui.radio(dict(options), value=value).props("dense")
+    field = sent_as(ui.radio(dict(options), value=value), api).props("dense")
     field.props["aria-label"] = label
     return field
 
@@ -95,11 +99,14 @@ class CheckList:
         ticked: Collection[str] = (),
         empty: str = "",
         labels: Mapping[str, str] | None = None,
+        *,
+        api: str = "",
     ) -> None:
+        self._label = label
         self._boxes: dict[str, ui.checkbox] = {}
         self.remarks: dict[str, ui.label] = {}
         with ui.element().classes("hv-list").props("role=group") as self.element:
-            self.element.props["aria-label"] = label
+            sent_as(self.element, api).props["aria-label"] = label
             for name, remark in items.items():
                 with ui.element().classes("hv-list-row"):
                     self._boxes[name] = check_field((labels or {}).get(name, name), name in ticked)
@@ -115,7 +122,7 @@ class CheckList:
     def require(self, noun: str) -> list[str]:
         """Return the ticked names. Raises UsageError if there are none."""
         if not self.ticked:
-            raise UsageError(f"Select at least one {noun}.")
+            raise UsageError(f"{self._label}: select at least one {noun}.")
         return self.ticked
 
 

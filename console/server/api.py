@@ -5,6 +5,7 @@ from typing import Any
 
 from cli.errors import RequestRefused
 from cli.session import Reads
+from console.model.refusals import ChangeRefused
 from console.model.scripts.lines import Request
 from console.server import preview
 from console.server.feed import Feed
@@ -33,7 +34,8 @@ class Api(Reads):
 
     async def send(self, method: str, path: str, body: dict[str, Any] | None = None) -> Any:
         """Send a request that changes something. Raises CliError."""
-        preview.intercept(Request(method, path, body or {}))
+        request = Request(method, path, body or {})
+        preview.intercept(request)
         if self._read_only:
             message = "You logged in with the read-only token: use the full token to make changes."
             raise RequestRefused(HTTPStatus.FORBIDDEN, "read-only-token", message, {})
@@ -49,5 +51,16 @@ class Api(Reads):
                 case "DELETE":
                     return await client.delete(path)
             raise ValueError(f"unsupported method {method}")
+        except RequestRefused as refusal:
+            raise ChangeRefused(refusal, request) from None
         finally:
             self._feed.fetch_soon()
+
+    async def dry_run(self, request: Request) -> None:
+        """Raise the refusal that a request would get now. Its route must take `dry_run`."""
+        try:
+            await self.send(request.method, f"{request.path}?dry_run=true", request.body)
+        except RequestRefused as refusal:
+            # A cluster that is not running cannot tell, but may still change an installation.
+            if refusal.status != HTTPStatus.SERVICE_UNAVAILABLE:
+                raise

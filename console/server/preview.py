@@ -3,11 +3,9 @@
 import contextlib
 from collections.abc import Awaitable, Callable, Iterable
 from contextvars import ContextVar
+from typing import NoReturn
 
-from cli.errors import CliError
 from console.model.scripts.lines import Line, Request
-
-PARTLY_DONE = "The dialog's earlier changes have been made."
 
 Work = Callable[[], Awaitable[object]]
 
@@ -43,23 +41,13 @@ def remark(*lines: Line) -> None:
         recorded += lines
 
 
-async def in_turn(steps: Iterable[Work]) -> None:
-    """Run each step, but none before all have checked their input. Raises CliError.
+def is_recording() -> bool:
+    return _recorded.get() is not None
 
-    A preview records the first change of each, and ends after the last.
-    """
-    if _recorded.get() is not None:
-        for step in steps:
-            with contextlib.suppress(_Stopped):
-                await step()
-        raise _Stopped
-    checked = [(step, await record(step)) for step in steps]
-    has_changed = False
-    for step, changes in checked:
-        try:
+
+async def record_each(steps: Iterable[Work]) -> NoReturn:
+    """In a preview, record the first change of each step, and end the action after the last."""
+    for step in steps:
+        with contextlib.suppress(_Stopped):
             await step()
-        except CliError as exc:
-            if has_changed:  # the API has no transaction for several requests
-                exc.add_note(PARTLY_DONE)
-            raise
-        has_changed |= bool(changes)
+    raise _Stopped

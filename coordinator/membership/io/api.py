@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from coordinator.io.api.core_client import CoreClient, is_success
-from coordinator.io.api.models import AllQuery, StartBody
+from coordinator.io.api.models import AllQuery, DryRunQuery, StartBody
 from coordinator.io.api.route import ACCEPTED, CONFLICT, CREATED, NOT_FOUND, OK, Call, Reply, route
 from coordinator.membership.clearing import ClearNode
 from coordinator.membership.evicting import EvictNode
@@ -100,10 +100,12 @@ class ClusterHandlers:
         reply = await self._core.ask(request, ACCEPTED)
         return Reply(ACCEPTED, from_status.cluster(self.snapshot)) if is_success(reply) else reply
 
-    @route("POST", "/nodes", Status, CREATED, body=JoinBody, errors=(CONFLICT,))
+    @route("POST", "/nodes", Status, CREATED, body=JoinBody, query=DryRunQuery, errors=(CONFLICT,))
     async def join_node(self, call: Call) -> Reply:
         """Add a node; returns when the new view is committed."""
         request = JoinNode(NodeName(call.body.node), call.body.force)
+        if call.query.dry_run:
+            return await self._core.dry_run(request)
         joined = await self._core.ask(request, CREATED)
         return await self._with_status(joined)
 

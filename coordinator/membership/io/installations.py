@@ -6,7 +6,7 @@ from pydantic import Field
 
 from coordinator.io.api.core_client import CoreClient, is_success
 from coordinator.io.api.derived_models import DERIVED
-from coordinator.io.api.models import Answered, Body
+from coordinator.io.api.models import Answered, Body, DryRunQuery
 from coordinator.io.api.route import CONFLICT, OK, Call, Reply, route
 from coordinator.membership.installations import SetInstallation
 from coordinator.membership.io.schemas import Cluster
@@ -89,6 +89,7 @@ class InstallationHandlers:
         "/nodes/{node}/installation",
         Installation,
         body=InstallationBody,
+        query=DryRunQuery,
         errors=(CONFLICT,),
     )
     async def set_installation(self, call: Call) -> Reply:
@@ -98,6 +99,8 @@ class InstallationHandlers:
         request = SetInstallation(
             node, body.failover_clustering, tuple(body.remote_management.items()), body.personality
         )
+        if call.query.dry_run:
+            return await self._core.dry_run(request)
         reply = await self._core.ask(request, OK)
         return self._installation_reply(node) if is_success(reply) else reply
 

@@ -64,11 +64,14 @@ class StorageHandlers:
             )
         return Reply(status, disk)
 
-    @route("POST", "/disks", Disk, CREATED, body=AddDiskBody)
+    @route("POST", "/disks", Disk, CREATED, body=AddDiskBody, query=DryRunQuery)
     async def add_disk(self, call: Call) -> Reply:
         """Add a disk that all nodes see to Available Storage."""
         disk = call.body.disk
-        return await self._change_disk(AddClusterDisk(DiskId(disk)), disk, CREATED)
+        request = AddClusterDisk(DiskId(disk))
+        if call.query.dry_run:
+            return await self._core.dry_run(request)
+        return await self._change_disk(request, disk, CREATED)
 
     @route("DELETE", "/disks/{disk}", Named, ACCEPTED)
     async def remove_disk(self, call: Call) -> Reply:
@@ -130,11 +133,14 @@ class StorageHandlers:
             )
         return Reply(status, volume)
 
-    @route("POST", "/volumes", Volume, CREATED, body=AddVolumeBody)
+    @route("POST", "/volumes", Volume, CREATED, body=AddVolumeBody, query=DryRunQuery)
     async def add_volume(self, call: Call) -> Reply:
         """Convert a disk in Available Storage to a shared volume."""
         body: AddVolumeBody = call.body
-        reply = await self._core.ask(AddSharedVolume(body.disk, body.force), CREATED)
+        request = AddSharedVolume(body.disk, body.force)
+        if call.query.dry_run:
+            return await self._core.dry_run(request)
+        reply = await self._core.ask(request, CREATED)
         return self._volume_reply(reply.data["volume"], CREATED) if is_success(reply) else reply
 
     @route("DELETE", "/volumes/{volume}", Named, ACCEPTED, query=DryRunQuery)

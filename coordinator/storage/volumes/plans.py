@@ -15,13 +15,10 @@ from coordinator.store.rows import CLUSTER
 from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import PART_ROWS, WriteSet
-from protocol.disks import DiskContent, DiskRole, volume_label
+from protocol.disks import VOLUME_BYTES_MIN, DiskContent, DiskRole, volume_label
 from protocol.error_codes import ErrorCode
 from protocol.names import VolumeName
 from protocol.naming import is_file_name, name_key
-
-SIZE_MIN_BYTES = 16 * 1024 * 1024
-"""Smallest LUN that can hold a volume: the journal, the tables and one file must fit."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,9 +105,9 @@ def new_label(state: CoreState, row: DiskRow, overwrites: bool = False) -> str:
 
 def check_can_hold_volume(state: CoreState, row: DiskRow, force: bool) -> Declined | None:
     """Return a refusal if the disk cannot hold an hvlab volume."""
-    if row.size_bytes < SIZE_MIN_BYTES:
+    if row.size_bytes < VOLUME_BYTES_MIN:
         message = (
-            f"{row.name} has {row.size_bytes} bytes, but a volume needs {SIZE_MIN_BYTES}: use a "
+            f"{row.name} has {row.size_bytes} bytes, but a volume needs {VOLUME_BYTES_MIN}: use a "
             "larger LUN (5964)."
         )
         return Declined(ErrorCode.DISK_TOO_SMALL, message)

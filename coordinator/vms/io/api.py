@@ -203,10 +203,13 @@ class VmHandlers:
             return await self._core.dry_run(request)
         return await self._core.ask(request, OK)
 
-    @route("POST", "/vms/{vm}/make-ha", HighAvailabilityReport)
+    @route("POST", "/vms/{vm}/make-ha", HighAvailabilityReport, query=DryRunQuery)
     async def make_vm_highly_available(self, call: Call) -> Reply:
         """Make a VM a cluster group."""
-        return await self._core.ask(SetVmRole(VmName(call.path_params["vm"]), True), OK)
+        request = SetVmRole(VmName(call.path_params["vm"]), True)
+        if call.query.dry_run:
+            return await self._core.dry_run(request)
+        return await self._core.ask(request, OK)
 
     @route("POST", "/vms/{vm}/remove-role", Vm)
     async def remove_vm_role(self, call: Call) -> Reply:

@@ -29,6 +29,7 @@ san:
   luns:
     - {name: data1, size: 128MiB, use: volume}
     - {name: data2, size: 64MiB}
+    - {name: tiny, size: 8MiB}
 vms:
   sql01: {memory: 4MiB, node: node1}
 """
@@ -166,11 +167,18 @@ def test_refusal_is_shown_and_the_input_is_kept(ui, console_lab) -> None:
     ui.press("Create")
 
     refusal = console_lab.data("vm", "create", "SQL01", "--memory", "8MiB", code=1)
-    expect(ui.dialog.get_by_role("alert")).to_have_text(refusal["error"]["message"])
+    expect(ui.dialog.get_by_role("alert")).to_have_text(f"Name: {refusal['error']['message']}")
+    expect(ui.dialog.get_by_label("Name")).to_have_attribute("aria-invalid", "true")
     expect(ui.dialog.get_by_label("Name")).to_have_value("SQL01")
     expect(ui.dialog.get_by_label("Memory")).to_have_value("8MiB")
 
     ui.dialog.get_by_label("Name").fill("web 01")
+    ui.dialog.get_by_label("In use").fill("1000")
+    ui.press("Create")
+    expect(ui.dialog.get_by_role("alert")).to_contain_text("In use: Invalid value")
+    expect(ui.dialog.locator("[aria-invalid=true]")).to_have_accessible_name("In use")
+
+    ui.dialog.get_by_label("In use").fill("32MiB")
     ui.choose("Location", "local disk")
     ui.finish("Create")
     expect(ui.centre).to_contain_text("Summary of web 01")
@@ -189,6 +197,15 @@ def test_refused_dialog_names_the_field_and_changes_nothing(ui, console_lab) -> 
     assert console_lab.data("group", "show", "sql01")["settings"] == before
     ui.dialog.get_by_role("tab", name="General").click()
     expect(ui.dialog.get_by_label("Description")).to_have_value("half")
+
+    ui.dialog.get_by_role("tab", name="Network for live migration").click()
+    ui.tick("management")
+    ui.dialog.get_by_role("tab", name="Failover").click()
+    ui.dialog.get_by_label("Period (hours)").fill("5000")
+    ui.dialog.get_by_role("tab", name="General").click()
+    ui.press("OK")
+    expect(ui.dialog.get_by_role("alert")).to_contain_text("Period (hours) cannot be 5000")
+    expect(ui.dialog.locator("[aria-invalid=true]")).to_have_accessible_name("Period (hours)")
     ui.finish("Cancel")
 
     ui.action("New virtual machine")
@@ -253,6 +270,24 @@ def test_local_vm_is_made_highly_available_after_its_files_have_moved(ui, consol
     assert console_lab.data("vm", "show", "app01")["highly_available"]
 
 
+def test_no_item_is_changed_if_a_later_one_would_be_refused(ui, console_lab) -> None:
+    for name in ("first", "second"):
+        console_lab.data("vm", "create", name, "--memory", "4MiB", "--no-ha", "--off")
+    expect(ui.row("second")).to_be_visible()
+    ui.menu(ui.row("first"), "Make highly available")
+    ui.next("Select Service or Application", "Select Virtual Machine")
+    ui.tick("second")
+    ui.next("Confirmation")
+    console_lab.data("vm", "make-ha", "second")
+    ui.press("Next")
+
+    expect(ui.dialog.get_by_role("alert")).to_contain_text("Virtual machines: VM second is highly")
+    assert not console_lab.data("vm", "show", "first")["highly_available"]
+    ui.finish("Cancel")
+    for name in ("first", "second"):
+        console_lab.data("vm", "delete", name)
+
+
 def test_settings_rename_and_delete_which_asks_first(ui, console_lab) -> None:
     console_lab.data("vm", "create", "old01", "--memory", "4MiB", "--off")
     ui.menu(ui.row("old01"), "Settings")
@@ -294,7 +329,14 @@ def test_settings_rename_and_delete_which_asks_first(ui, console_lab) -> None:
 
 def test_volume_is_renamed_and_a_refusal_without_a_dialog_gets_one(ui, console_lab) -> None:
     ui.menu(ui.item("Cluster Shared Volumes"), "Add storage")
-    ui.dialog.get_by_role("checkbox").first.click()
+    ui.dialog.get_by_role("checkbox", name="(64 MiB)").click()
+    ui.dialog.get_by_role("checkbox", name="(8 MiB)").click()
+    before = console_lab.data("disk", "list")
+    ui.press("OK")
+    expect(ui.dialog.get_by_role("alert")).to_contain_text("is too small")
+    expect(ui.dialog.locator("[aria-invalid=true]")).to_have_accessible_name("Available disks")
+    assert len(console_lab.data("disk", "list")) == len(before)
+    ui.dialog.get_by_role("checkbox", name="(8 MiB)").click()
     ui.finish()
     ui.menu(ui.row("Volume2"), "Rename")
     ui.dialog.get_by_label("New name").fill("Data")
@@ -380,7 +422,7 @@ def test_quorum_wizard_names_the_witness_disk(ui) -> None:
     ui.dialog.get_by_role("radio", name="Node and Disk Majority").click()
     ui.next("Configure Storage Witness", "Confirmation")
 
-    expect(ui.dialog.get_by_role("definition").last).to_have_text(re.compile(r"Disk \d \(64 MiB\)"))
+    expect(ui.dialog.get_by_role("definition").last).to_have_text(re.compile(r"Disk \d \(8 MiB\)"))
     ui.finish("Cancel")
 
 
