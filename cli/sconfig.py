@@ -6,13 +6,14 @@ from cli.errors import EXIT_OK, EXIT_USAGE, CliError, Interrupted
 from cli.paths import path
 from cli.session import Data, Session
 from cli.times import format_clock
+from protocol.advice import advise
 
 WIDTH = 44
 NO_ACCOUNTS = "hvlab has no domains or accounts: anyone who can reach the API has full access."
 NO_UPDATES = "Nodes run the hvlab version that started their lab and cannot be updated here."
 NO_POWER_CONTROL = (
-    "Nodes are powered off from outside: run hvlab drain {node}, then hvlab fault kill {node}. "
-    "hvlab fault restart {node} starts it again with the same configuration."
+    "Nodes are powered off from outside: run {drain}, then {kill}. "
+    "{restart} starts it again with the same configuration."
 )
 UNSUPPORTED: Mapping[int, str] = {
     1: NO_ACCOUNTS,
@@ -26,6 +27,16 @@ UNSUPPORTED: Mapping[int, str] = {
     14: NO_POWER_CONTROL,
 }
 """Windows menu entries that have no effect in hvlab, with the explanation to print."""
+
+
+def explain_unsupported(entry: int, node: str) -> str:
+    return UNSUPPORTED[entry].format(
+        node=node,
+        drain=advise("drain", node),
+        kill=advise("fault kill", node),
+        restart=advise("fault restart", node),
+    )
+
 
 REMOTE_METHODS = {
     "MMC": "Allow MMC Remote Management",
@@ -120,7 +131,7 @@ class Menu:
                 self.show(menu(self.row))
                 chosen = await self.read_option(15)
                 if chosen is not None and chosen in UNSUPPORTED:
-                    self.show(UNSUPPORTED[chosen].format(node=self.node))
+                    self.show(explain_unsupported(chosen, self.node))
                 elif chosen is not None:
                     await self.actions[chosen]()
         except MenuExit:
@@ -198,7 +209,8 @@ class Menu:
 
     async def time(self) -> None:
         now = format_clock(self.session.wall_time())
-        self.show(f"The time is {now}. Use hvlab fault clock to make a node's clock drift.")
+        command = advise("fault clock", self.node, rate=0.99)
+        self.show(f"The time is {now}. Use {command} to make the node's clock drift.")
 
     async def leave(self) -> None:
         raise MenuExit

@@ -6,6 +6,7 @@ Each `check_*` function returns a refusal, or None if the request may proceed.
 from coordinator.requests import Declined
 from coordinator.store.rows import AttemptRow, VmRow
 from coordinator.txn.state import CoreState
+from protocol.advice import advise
 from protocol.checkpoints.jobs import JobKind
 from protocol.error_codes import ErrorCode
 from protocol.errors import Refused
@@ -101,9 +102,10 @@ def check_not_checkpointed(vm: VmRow, disk: VmDisk) -> Declined | None:
     """Decline to detach, change or copy a disk whose newest data may be in a checkpoint's layer."""
     if not (vm.checkpoints.is_stale or vm.checkpoints.tree.has_layers(disk.path)):
         return None
+    command = advise("vhd convert", f"{disk.volume}/{disk.path}", "NEW_PATH")
     message = (
         f"Checkpoints of VM {vm.name} depend on disk {disk.path}: delete them, and let their "
-        "disks merge. `hvlab vhd convert` copies the disk without that."
+        f"disks merge. `{command}` copies the disk without that."
     )
     return Declined(ErrorCode.DISK_HAS_CHECKPOINTS, message, is_lab_limit=True)
 

@@ -3,16 +3,23 @@
 import shlex
 
 
-def advise(words: str, argument: object) -> str:
-    """Return the command line `hvlab WORDS ARGUMENT`, with the argument quoted as needed.
+def advise(words: str, *arguments: object, **options: object) -> str:
+    """Return the command line `hvlab WORDS ARGUMENTS OPTIONS`, with values quoted as needed.
 
-    `words` may end in an option that takes the argument as its value.
+    `words` may end in an option that takes the first argument as its value. An option that is True
+    is a flag. For a value that only the user can choose, pass a placeholder such as NEW_PATH.
     """
     line = ["hvlab", *words.split()]
-    text = str(argument)
-    if text.startswith("-") and not line[-1].startswith("-"):
-        line.append("--")  # or a VM of this name would be taken for an option
-    return shlex.join([*line, text])
+    values = [str(argument) for argument in arguments]
+    named: list[str] = []
+    for name, value in options.items():
+        named.append(f"--{name.replace('_', '-')}")
+        if value is not True:
+            named.append(str(value))
+    if any(value.startswith("-") for value in values) and not line[-1].startswith("-"):
+        # Without the --, a VM of this name would be taken for an option.
+        return shlex.join([*line, *named, "--", *values])
+    return shlex.join([*line, *values, *named])
 
 
 def describe_dead_node(node: str) -> str:

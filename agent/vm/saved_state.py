@@ -4,6 +4,7 @@ import json
 from dataclasses import dataclass
 from typing import Any
 
+from protocol.advice import advise
 from protocol.errors import Refused
 from protocol.formats import SAVED_STATE_FORMAT, check_format
 from protocol.json_text import parse_json
@@ -58,7 +59,8 @@ def expected_layout(text: str | None, vm: VmName, spec: VmSpec) -> SavedLayout:
             raise ValueError(f"{runs!r} runs")
     except (ValueError, KeyError, TypeError) as error:
         raise Refused(f"The saved state of {vm} has damaged metadata: {error!r}.") from error
-    remedy = "`hvlab vm discard-state` gives up its memory, and lets the VM boot from its disks."
+    command = advise("vm discard-state", vm)
+    remedy = f"`{command}` gives up its memory, and lets the VM boot from its disks."
     if identity != (spec.saved.epoch, spec.seed):
         raise Refused(f"The saved state on disk is not from the last save of {vm}. {remedy}")
     if memory_bytes != spec.memory_bytes:

@@ -1,11 +1,15 @@
 """Event log entries for isolated and quarantined nodes, and their unmonitored VMs."""
 
 from coordinator.eventlog.entries import LogEntry
+from protocol.advice import advise
 from protocol.event_ids import EventId
 from protocol.names import Epoch, NodeName, VmName
 from protocol.units import plural
 
-CLEAR_REMEDY = "`hvlab node start --clear-quarantine` (Start-ClusterNode -ClearQuarantine) ends it"
+
+def clear_remedy(node: NodeName) -> str:
+    command = advise("node start", node, clear_quarantine=True)
+    return f"`{command}` (Start-ClusterNode -ClearQuarantine) ends it"
 
 
 def isolated(node: NodeName) -> LogEntry:
@@ -40,14 +44,15 @@ def wait_ended(vm: VmName, node: NodeName, epoch: Epoch, reason: str, period_s: 
 def quarantined(node: NodeName, dropouts: int, duration_s: int) -> LogEntry:
     text = (
         f"Node {node} dropped out {plural(dropouts, 'time')} within an hour, and is in quarantine "
-        f"for {duration_s} s. {CLEAR_REMEDY}."
+        f"for {duration_s} s. {clear_remedy(node)}."
     )
     return LogEntry(EventId.NODE_QUARANTINED, "error", text, node)
 
 
 def join_refused(node: NodeName, left_s: int) -> tuple[LogEntry, LogEntry]:
     """Return the cluster's event, and the one that Windows logs on the node itself."""
-    cluster = f"Node {node} may not join: its quarantine lasts another {left_s} s. {CLEAR_REMEDY}."
+    remedy = clear_remedy(node)
+    cluster = f"Node {node} may not join: its quarantine lasts another {left_s} s. {remedy}."
     own = f"Node {node} was quarantined by the cluster, and tries to join again in {left_s} s."
     return LogEntry(EventId.JOIN_REFUSED, "error", cluster, node), LogEntry(
         EventId.JOIN_POSTPONED, "error", own, node

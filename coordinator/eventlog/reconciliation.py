@@ -4,15 +4,18 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from coordinator.eventlog.entries import LogEntry
+from protocol.advice import advise
 from protocol.event_ids import EventId
 from protocol.messages.storage import OTHER_FILES_MAX
 from protocol.names import VmName, VolumeName
 from protocol.naming import escape_controls
 
-MISSING_DISK_REMEDY = (
-    "Add the volume that has the files (`hvlab csv add`), or give the VM other disks (`hvlab vm "
-    "add-disk`, `hvlab vm remove-disk`)."
-)
+
+def missing_disk_remedy(vm: VmName) -> str:
+    return (
+        "Add the volume that has the files (`hvlab csv add DISK`), or give the VM other disks "
+        f"(`{advise('vm add-disk', vm, 'SIZE')}`, `{advise('vm remove-disk', vm, 'NUMBER')}`)."
+    )
 
 
 def _difference(text: str, vm: VmName | None = None) -> LogEntry:
@@ -58,5 +61,5 @@ def with_kept_files(removal: LogEntry, paths: Sequence[str]) -> LogEntry:
 
 
 def disks_missing(vm: VmName, reason: str) -> LogEntry:
-    text = f"VM {vm} cannot start, because {reason}. {MISSING_DISK_REMEDY}"
+    text = f"VM {vm} cannot start, because {reason}. {missing_disk_remedy(vm)}"
     return LogEntry(EventId.DISKS_MISSING, "error", text, vm=vm)

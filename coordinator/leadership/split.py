@@ -13,6 +13,7 @@ from coordinator.quorum.voters import (
 )
 from coordinator.requests import Declined, Request
 from coordinator.txn.state import CoreState
+from protocol.advice import advise
 from protocol.error_codes import ErrorCode
 from protocol.names import NodeName
 
@@ -34,9 +35,10 @@ def split_message(state: CoreState) -> str:
     if not _would_give_quorum(state, stopped):
         return UNREACHABLE_MESSAGE
     names = ", ".join(sorted(stopped))
+    commands = ", ".join(f"`{advise('node start', node)}`" for node in sorted(stopped))
     return (
-        f"There is no quorum, because the cluster service is stopped on {names}: start it (`hvlab "
-        "node start`, Start-ClusterNode), or bring back the nodes that have failed."
+        f"There is no quorum, because the cluster service is stopped on {names}: start it "
+        f"({commands}, Start-ClusterNode), or bring back the nodes that have failed."
     )
 
 

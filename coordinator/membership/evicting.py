@@ -18,6 +18,7 @@ from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
 from coordinator.txn.view_history import departed_incarnations, next_view_number
 from coordinator.txn.writer import PART_ROWS, WriteSet
+from protocol.advice import advise
 from protocol.error_codes import ErrorCode
 from protocol.names import NodeName, NodeState, View
 
@@ -95,7 +96,7 @@ def check_evictable(state: CoreState, node: NodeName) -> Declined | None:
         if cache.nodes[node].draining:
             remedy = (
                 "its drain is still running. Wait for the drain before you evict it, as "
-                "`Suspend-ClusterNode -Drain -Wait` and `hvlab drain` do"
+                f"`Suspend-ClusterNode -Drain -Wait` and `{advise('drain', node)}` do"
             )
         message = f"Node {node} runs {', '.join(running)}: {remedy}."
         return Declined(ErrorCode.NODE_OWNS_GROUPS, message, is_lab_limit=True)

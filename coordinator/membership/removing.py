@@ -16,6 +16,7 @@ from coordinator.store.tombstones import ClusterTombstone, cluster_tombstone_key
 from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import PART_ROWS, WriteSet
+from protocol.advice import advise
 from protocol.error_codes import ErrorCode
 from protocol.naming import witness_phrase
 
@@ -64,9 +65,10 @@ def check_removable(state: CoreState) -> Declined | None:
     cache = state.cache
     if cache.vms:
         names = ", ".join(sorted(cache.vms))
+        command = advise("vm delete", min(cache.vms), keep_disks=True)
         message = (
-            f"The cluster still has groups (5937): delete {names} first. `hvlab vm delete "
-            "--keep-disks` keeps their disks."
+            f"The cluster still has groups (5937): delete {names} first. A command such as "
+            f"`{command}` keeps their disks."
         )
         # In hvlab the cluster also keeps the VMs that are not clustered.
         has_groups = any(vm.clustered for vm in cache.vms.values())

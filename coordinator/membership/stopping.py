@@ -233,7 +233,7 @@ class StartNodePlan(Operation[StartNode]):
 
     def _start_quarantined(self, row: NodeRow) -> WriteSet | Declined:
         if not self.body.clears_quarantine:
-            message = f"Node {row.name} is quarantined: {log.CLEAR_REMEDY}."
+            message = f"Node {row.name} is quarantined: {log.clear_remedy(row.name)}."
             return Declined(ErrorCode.NODE_QUARANTINED, message)
         started = replace(row, stopped=False, quarantined_until=None)
         log_entry = log.quarantine_ended(row.name, "an operator has cleared it")

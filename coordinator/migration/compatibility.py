@@ -40,7 +40,7 @@ def of_move(state: CoreState, vm: VmRow, target: NodeName, storage: str = "") ->
         # Its files are not on their new volumes yet.
         ignoring = {placement_rules.has_usable_volumes}
         return _refusals(_broken_rules(state, arriving, target, ignoring))
-    release = moves.check_shared_nothing(state) if node_of(storage) is not None else None
+    release = moves.check_shared_nothing(state, vm.name) if node_of(storage) is not None else None
     return _refusals([release, *_move_checks(state, arriving, target)])
 
 

@@ -48,7 +48,7 @@ def begin(
             "only the memory, set the cluster property MigrationRate."
         )
         return Declined(ErrorCode.BAD_TRAVEL, message, is_lab_limit=True)
-    moving = moves.check_shared_nothing(state) or moves.begin(
+    moving = moves.check_shared_nothing(state, vm.name) or moves.begin(
         state, vm, body.storage, target, body.disk_paths
     )
     if isinstance(moving, Declined):

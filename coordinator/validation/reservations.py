@@ -18,6 +18,7 @@ from coordinator.txn.pending import Cause, Responses, Waiter
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import WriteSet
 from coordinator.validation.gathering import disks_in_use
+from protocol.advice import advise
 from protocol.disks import DiskId
 from protocol.error_codes import ErrorCode
 from protocol.messages import Measure, Measured
@@ -45,9 +46,10 @@ def _check_unused(state: CoreState, disk: str) -> Declined | None:
     use = disks_in_use(state).get(DiskId(disk) if row is None else row.id)
     if use is None:
         return None
+    command = advise("disk force", disk if row is None else row.name)
     message = (
         f"The disk is {use}, and its reservation protects its data: remove it from the cluster "
-        "first. To take it from nodes that are off, use `hvlab disk force`."
+        f"first. To take it from nodes that are off, use `{command}`."
     )
     return Declined(ErrorCode.DISK_IN_USE, message, is_lab_limit=True)
 

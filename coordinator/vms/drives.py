@@ -22,6 +22,7 @@ from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import WriteSet
 from coordinator.vms.live_changes import write_change
+from protocol.advice import advise
 from protocol.error_codes import ErrorCode
 from protocol.names import VmName, VmSpec
 from protocol.vm_settings.adapter_list import HARD_DRIVE_SETTINGS
@@ -120,7 +121,8 @@ def _check_insert(state: CoreState, vm: VmRow, iso: str, is_unverified: bool) ->
     only = replace(vm.spec, disks=(), dvds=(DvdDrive(Slot(Bus.IDE, 1, 0), iso),))
     if not (problem := isos.problem(state, vm.owner, only)):
         return None
-    message = f"Node {vm.owner} {problem}: check the path, or copy it there with `hvlab iso put`."
+    command = advise("iso put", "FILE", node=vm.owner)
+    message = f"Node {vm.owner} {problem}: check the path, or copy it there with `{command}`."
     return Declined(ErrorCode.NO_ISO, message)
 
 

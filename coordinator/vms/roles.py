@@ -47,7 +47,8 @@ class AddRole(RequestPlan):
             message = (
                 f"VM {vm.name} cannot be made highly available: "
                 f"{requirements.local_files_reason(vm)}, which other nodes cannot reach. Move its "
-                "files to a shared volume first (`hvlab vm move-storage`)."
+                "files to a shared volume first "
+                f"(`{requirements.advise_shared_volume(core_state, vm.name)}`)."
             )
             return Declined(ErrorCode.LOCAL_STORAGE, message)
         if vm.clustered:

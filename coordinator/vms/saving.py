@@ -22,6 +22,7 @@ from coordinator.store.rule_rows import Reservation
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, VmControl, WriteSet
 from coordinator.vms.lifecycle import VmStatePlan, clear_persistent_state, write_stop
+from protocol.advice import advise
 from protocol.error_codes import ErrorCode
 from protocol.names import Epoch, Incarnation, ResourceState, VmName
 
@@ -29,7 +30,7 @@ from protocol.names import Epoch, Incarnation, ResourceState, VmName
 def not_clustered(vm: VmRow) -> Declined:
     message = (
         f"VM {vm.name} is not clustered, so it has no group: make it highly available with "
-        "`hvlab vm make-ha`."
+        f"`{advise('vm make-ha', vm.name)}`."
     )
     return Declined(ErrorCode.UNKNOWN_GROUP, message)
 

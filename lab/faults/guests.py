@@ -72,7 +72,7 @@ class GuestFault(Fault):
         if self.needs_services and not vm["has_integration_services"]:
             raise LabError(
                 f"{vm['name']} has a kernel or an initramfs of its own, and this fault needs the "
-                "built-in ones: create the VM without them, or use hvlab vm ssh"
+                f"built-in ones: create the VM without them, or use {advise('vm ssh', vm['name'])}"
             )
 
     async def apply(self) -> None:
@@ -136,9 +136,8 @@ class ShiftClock(GuestFault):
     offset_s: float = 60.0
 
     def _synthetic_remedy(self, name: str) -> str:
-        return (
-            "create it with --guest linux, or change its node's clock with hvlab fault fast-clock"
-        )
+        command = advise("fault fast-clock", self._vm["node"])
+        return f"create it with --guest linux, or change its node's clock with {command}"
 
     def __post_init__(self) -> None:
         if abs(self.offset_s) > SHIFT_MAX_S:

@@ -3,6 +3,7 @@
 import json
 import re
 
+from protocol.advice import advise
 from protocol.checkpoints.tree import CHECKPOINTS_MAX, Tree
 from protocol.errors import BadFrame, Refused
 from protocol.formats import check_format
@@ -14,11 +15,6 @@ TREE_FORMAT = 1
 TREE_BYTES_MAX = 768 << 10
 """A tree must fit into a message and into the VM's row."""
 
-RESCUE_REMEDY = (
-    "`hvlab vhd convert` copies each intact disk of the VM. For an older state, give it a file "
-    "that `hvlab checkpoint list --json` names, or --base."
-)
-
 FOLDER = "checkpoints"
 TREE_FILE = "tree.json"
 _SCHEMA = Schema(1)
@@ -26,6 +22,15 @@ _LAYER_NAME = re.compile(r"[0-9]{1,19}-[0-9]{1,3}\.avhd")
 _FILE = re.compile(
     rf"[^/]/{FOLDER}/(tree\.json|{_LAYER_NAME.pattern}|[0-9]+/(memory\.vhd|state\.json))$", re.I
 )
+
+
+def rescue_remedy(vm: str = "VM", disk: str = "PATH") -> str:
+    """Say how to save the data of a VM whose checkpoints are unusable. Pass what is known."""
+    return (
+        f"`{advise('vhd convert', disk, 'NEW_PATH')}` copies an intact disk of the VM. For an "
+        f"older state, give it a file that `{advise('checkpoint list', vm, json=True)}` names, or "
+        "--base."
+    )
 
 
 class DamagedTree(Refused):

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from cli.errors import EXIT_FAILED, EXIT_OK, EXIT_USAGE
-from cli.sconfig import UNSUPPORTED, menu
+from cli.sconfig import UNSUPPORTED, explain_unsupported, menu
 from tests.cli.fake_api import FakeApi, error
 from tests.cli.invocation import CliResult, call
 
@@ -96,7 +96,8 @@ def test_every_entry_does_something_or_says_why_not(
     for number, answer in zip(numbers, of_main_menu, strict=True):
         what = answer.removeprefix(f"{number}\n").partition("=====")[0].strip()
         assert f"{number:>2}) " in first
-        assert what == UNSUPPORTED.get(number, what).format(node="node1")
+        if number in UNSUPPORTED:
+            assert what == explain_unsupported(number, "node1")
         assert bool(what) is (number != 12)
 
 

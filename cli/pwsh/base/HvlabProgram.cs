@@ -1,11 +1,15 @@
 using System.ComponentModel;
 using System.Diagnostics;
+using System.Management.Automation.Language;
 
 namespace Hvlab;
 
 /// <summary>Runs the Python side of hvlab, for what the API cannot do.</summary>
 public static class HvlabProgram
 {
+    /// <summary>Quote a name for a command that a message advises, which is pasted into PowerShell.</summary>
+    public static string Quote(string name) => $"'{CodeGeneration.EscapeSingleQuotedStringContent(name)}'";
+
     /// <summary>Start `hvlab ARGUMENTS` with pipes for all three streams.</summary>
     public static Process Start(params string[] arguments)
     {

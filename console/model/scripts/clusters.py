@@ -16,6 +16,7 @@ from console.model.scripts.lines import (
     sh_remark,
 )
 from console.model.state import ClusterState, Data
+from protocol.advice import advise
 from protocol.vm_files import on_drive_c
 
 HOST_PARAMETERS = {
@@ -140,7 +141,7 @@ def _nodes(request: Request) -> Iterator[Line]:
             else:
                 change = "Install" if request["failover_clustering"] else "Uninstall"
                 yield ps(f"{change}-WindowsFeature Failover-Clustering", ComputerName=node)
-            yield sh_remark(ONLY_SCONFIG.replace("sconfig", "hvlab sconfig"))
+            yield sh_remark(ONLY_SCONFIG.replace("sconfig", advise("sconfig", node)))
         case "PATCH", node, "settings":
             yield from _host_settings(node, request.all())
         case "DELETE", node, "switches", name:

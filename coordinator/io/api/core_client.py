@@ -30,6 +30,7 @@ from coordinator.vms.drives import SetDrive
 from coordinator.vms.group_operations import MoveGroup, StartGroup
 from coordinator.vms.lifecycle import DeleteVm, StartVm
 from coordinator.vms.reconfigure import MoveStoppedVm
+from protocol.advice import advise
 from protocol.error_codes import ErrorCode
 from protocol.io import timeouts
 from protocol.names import VmName
@@ -193,7 +194,8 @@ class CoreClient:
 
     def unknown_group(self, name: str) -> Reply:
         if name in self.snapshot.state.cache.vms:
-            hint = "that VM is not clustered; make it highly available with `hvlab vm make-ha`"
+            command = advise("vm make-ha", name)
+            hint = f"that VM is not clustered; make it highly available with `{command}`"
             return self._unknown(ErrorCode.UNKNOWN_GROUP, "group", name, (), hint)
         core = () if self.snapshot.cluster_name is None else core_groups.NAMES
         known = (*core, *vms_near(self.snapshot, name, CLUSTERED))

@@ -7,6 +7,7 @@ from coordinator.storage.disks import queries
 from coordinator.storage.vm import dependents, usage, vhds
 from coordinator.store.indexes import path_key
 from coordinator.txn.state import CoreState
+from protocol.advice import advise
 from protocol.error_codes import ErrorCode
 from protocol.names import DiskFile, VmDisk, VolumeName
 from protocol.units import exact_size
@@ -59,9 +60,10 @@ def new_disk_of_vm(state: CoreState, parent_path: str, volume: VolumeName) -> Vm
     vhd = usage.vhd_at(state, parent.volume, parent.path)
     if vhd is not None and vhd.disk.file is DiskFile.CREATED:
         return replace(child, volume=volume or parent.volume)
+    path = f"{parent.volume}/{parent.path}"
     message = (
-        f"{parent.volume}/{parent.path} has no file yet, because no VM has started with it: "
-        "create the child with `hvlab vhd create --parent`, and attach that."
+        f"{path} has no file yet, because no VM has started with it: create the child with "
+        f"`{advise('vhd create', 'NEW_PATH', parent=path)}`, and attach that."
     )
     return Declined(ErrorCode.BAD_PARENT, message, is_lab_limit=True, other_status=409)
 

@@ -17,6 +17,7 @@ from coordinator.store.disk_rows import DiskRow
 from coordinator.store.indexes import UNKNOWN_PARENT, path_key, top_key
 from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
+from protocol.advice import advise
 from protocol.checkpoints.files import is_checkpoint_file, layer_path
 from protocol.disks import DiskContent, DiskRole
 from protocol.error_codes import ErrorCode
@@ -134,8 +135,9 @@ def _check_no_children(
         f"{_parent_clause(disk, others)}, so it cannot be {verb}: delete or merge what depends on "
         "it first."
     )
-    if any(is_on_evicted_node(state, child.disk.volume) for child in others):
-        message += " `hvlab vhd delete` also takes a detached disk on an evicted node."
+    if stranded := [child for child in others if is_on_evicted_node(state, child.disk.volume)]:
+        command = advise("vhd delete", _name(stranded[0].disk))
+        message += f" `{command}` also takes a detached disk on an evicted node."
     # A running child holds its parent open. Otherwise only hvlab knows of the children.
     is_open = usage.is_any_running(state, [child.vm for child in others])
     return Declined(ErrorCode.VHD_HAS_CHILDREN, message, is_lab_limit=not is_open)
@@ -165,8 +167,9 @@ def _check_no_other_checkpoints(
     if configuration and usage.vhd_at(state, disk.volume, configuration):
         message = (
             f"{_name(disk)} belongs to the checkpoints of a VM that the database lacks, so it "
-            f"cannot be {verb}: restore a backup that has the VM, copy the disk with `hvlab vhd "
-            f"convert`, or delete {disk.volume}/{configuration} first."
+            f"cannot be {verb}: restore a backup that has the VM, copy the disk with "
+            f"`{advise('vhd convert', _name(disk), 'NEW_PATH')}`, or delete "
+            f"{disk.volume}/{configuration} first."
         )
         return Declined(ErrorCode.DISK_HAS_CHECKPOINTS, message, is_lab_limit=True)
     return None
@@ -290,11 +293,12 @@ def unread_place(state: CoreState, volume: str, other_than: DiskRow | None = Non
         if owner is not None and owner.storage is not None and not owner.storage.lists_volumes:
             continue
         if queries.is_csv(row):
-            return f"{row.volume} {unread}: bring it online, or remove it (`hvlab csv remove`)"
+            command = advise("csv remove", row.volume)
+            return f"{row.volume} {unread}: bring it online, or remove it (`{command}`)"
         if row.role is DiskRole.AVAILABLE and _has_volume(state, row):
             return (
-                f"The volume on {row.name} {unread}: add it (`hvlab csv add`), or remove the disk "
-                "(`hvlab disk remove`)"
+                f"The volume on {row.name} {unread}: add it (`{advise('csv add', row.name)}`), "
+                f"or remove the disk (`{advise('disk remove', row.name)}`)"
             )
     for node in state.cache.nodes.values():
         if node.is_unread and node_of(volume) in (None, node.name):

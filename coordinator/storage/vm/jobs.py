@@ -22,7 +22,7 @@ from coordinator.store.vhd_rows import DetachedVhdRow, DiskJobRow, VhdChange
 from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, WriteSet
-from protocol.checkpoints.files import RESCUE_REMEDY, is_checkpoint_file
+from protocol.checkpoints.files import is_checkpoint_file, rescue_remedy
 from protocol.error_codes import ErrorCode
 from protocol.messages import DiskJobEnded
 from protocol.messages.disk_jobs import Effect, VhdAction, VhdStep
@@ -251,7 +251,7 @@ def _failure_writes(state: CoreState, job: DiskJobRow, reason: str, effect: Effe
     """Close a failed job. If it changed a file, the rows are then corrected from the listings."""
     subject = subject_of(state, job)
     if any(step.source and is_checkpoint_file(step.source.path) for step in job.steps):
-        reason = f"{reason.rstrip('.')}. {RESCUE_REMEDY}"
+        reason = f"{reason.rstrip('.')}. {rescue_remedy()}"
     if effect is Effect.NONE:
         log_entry = entries.vhd_job_failed(subject, job.verb, reason)
     else:

@@ -168,7 +168,8 @@ def with_disks(state: CoreState, vm: VmRow, spec: VmSpec) -> VmRow | Declined:
     if local_node(spec) is None and not spec.home:
         message = (
             f"The files of VM {vm.name} are local to node {vm.owner}: add a disk on its local "
-            "storage, or move it to a shared volume first (`hvlab vm move-storage`)."
+            "storage, or move it to a shared volume first "
+            f"(`{requirements.advise_shared_volume(state, vm.name)}`)."
         )
     elif local_node(spec) is not None and is_available:
         message = (

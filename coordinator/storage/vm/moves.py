@@ -163,9 +163,10 @@ def begin(
     spec = moved_spec(renamed, row.volume)
     node = node or (node_of(row.volume) if vm.is_off else None) or vm.owner
     if node_of(row.volume) not in (None, node) and node == vm.owner:
+        command = advise("migrate", vm.name, to=node_of(row.volume), storage=row.volume)
         message = (
             f"VM {vm.name} runs on node {vm.owner}, and {row.volume} is on another: move both "
-            "(`hvlab migrate --storage`, or Move-VM -IncludeStorage)."
+            f"(`{command}`, or Move-VM -IncludeStorage)."
         )
         return Declined(ErrorCode.LOCAL_STORAGE, message)
     moving = (
@@ -187,13 +188,14 @@ def begin_writes(state: CoreState, vm: VmRow) -> WriteSet:
     return WriteSet(read_set, ((vm_key(vm.name), vm.data()),), log_entries=(log_entry,))
 
 
-def check_shared_nothing(state: CoreState) -> Declined | None:
+def check_shared_nothing(state: CoreState, vm: VmName) -> Declined | None:
     cluster = state.cache.cluster
     if cluster is None or state.cache.supports(Feature.SHARED_NOTHING_MIGRATION):
         return None
     message = (
         "Moving a VM together with its files requires personality 2012 or later: move its files "
-        "to a shared volume first (`hvlab vm move-storage`), or export it and import it."
+        f"to a shared volume first (`{requirements.advise_shared_volume(state, vm)}`), or export "
+        "it and import it."
     )
     return Declined(ErrorCode.PERSONALITY, message)
 
@@ -203,7 +205,7 @@ def _check_new_owner(state: CoreState, vm: VmRow, node: NodeName) -> Declined | 
     if state.node_state(node) is NodeState.PAUSED:
         message = f"Node {node} is Paused: resume it first."
         return Declined(ErrorCode.NODE_PAUSED, message, is_lab_limit=not vm.clustered)
-    return check_shared_nothing(state)
+    return check_shared_nothing(state, vm.name)
 
 
 def _with_move(state: CoreState, vm: VmRow, row: DiskRow, spec: VmSpec) -> VmRow | Declined:

@@ -4,7 +4,7 @@ import math
 from dataclasses import replace
 
 from coordinator.connectivity.agents import Agent
-from coordinator.eventlog.reconciliation import MISSING_DISK_REMEDY
+from coordinator.eventlog.reconciliation import missing_disk_remedy
 from coordinator.preconditions import (
     check_no_disk_job,
     check_no_storage_move,
@@ -19,10 +19,10 @@ from coordinator.store.disk_rows import DiskRow, DiskState, disk_key
 from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
 from protocol.advice import advise
-from protocol.checkpoints.files import RESCUE_REMEDY
+from protocol.checkpoints.files import rescue_remedy
 from protocol.disks import VolumeAccess
 from protocol.error_codes import ErrorCode
-from protocol.names import DiskFile, NodeName, VmSpec
+from protocol.names import DiskFile, NodeName, VmName, VmSpec
 from protocol.vm_files import local_node, node_of, windows_path
 from protocol.windows.personalities import Feature
 
@@ -64,6 +64,12 @@ def local_files_reason(vm: VmRow) -> str:
     return f"its files are on local storage of node {local_node(vm.spec) or vm.owner}"
 
 
+def advise_shared_volume(state: CoreState, vm: VmName) -> str:
+    """Return the command that moves a VM's files to a shared volume, for example the first."""
+    volumes = (row.volume for row in queries.sorted_disks(state) if queries.is_csv(row))
+    return advise("vm move-storage", vm, to=next(volumes, "VOLUME"))
+
+
 def check_may_leave(state: CoreState, vm: VmRow) -> Declined | None:
     """Return a refusal if the VM is pinned to its node."""
     if pinned_node(state, vm) is None:
@@ -73,15 +79,17 @@ def check_may_leave(state: CoreState, vm: VmRow) -> Declined | None:
         is_highly_available = vm.clustered and not is_local(state, vm.spec)
         return Declined(ErrorCode.NOT_HIGHLY_AVAILABLE, message, is_lab_limit=is_highly_available)
     if local_node(vm.spec) is not None:
+        migrate = advise("migrate", vm.name, to="NODE", storage="NODE:/VMs")
         message = (
             f"VM {vm.name} cannot leave its node, because {local_files_reason(vm)}: move it with "
-            "its storage (`hvlab migrate --storage`, or Move-VM -IncludeStorage), or move its "
-            "files to a shared volume first (`hvlab vm move-storage`)."
+            f"its storage (`{migrate}`, or Move-VM -IncludeStorage), or move its files to a "
+            f"shared volume first (`{advise_shared_volume(state, vm.name)}`)."
         )
     elif is_local(state, vm.spec):
         message = (
             f"VM {vm.name} is not on shared storage, so it is not highly available and stays on "
-            f"node {vm.owner}: move its files to a shared volume (`hvlab vm move-storage`)."
+            f"node {vm.owner}: move its files to a shared volume "
+            f"(`{advise_shared_volume(state, vm.name)}`)."
         )
     else:
         message = (
@@ -158,9 +166,9 @@ def check_no_missing_disks(vm: VmRow) -> Declined | None:
     """Decline to start, export or move a VM whose disks are gone. They are never made anew."""
     if not (reason := missing_disks_reason(vm.spec)):
         return None
-    message = f"VM {vm.name} cannot be used, because {reason}. {MISSING_DISK_REMEDY}"
+    message = f"VM {vm.name} cannot be used, because {reason}. {missing_disk_remedy(vm.name)}"
     if vm.spec.has_layers:
-        message += f" {RESCUE_REMEDY}"
+        message += f" {rescue_remedy(vm.name)}"
     return Declined(ErrorCode.DISK_MISSING, message)
 
 

@@ -11,7 +11,7 @@ from coordinator.storage.vm import dependents, namesakes, usage, vhds
 from coordinator.store.disk_rows import DiskRow
 from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
-from protocol.checkpoints.files import RESCUE_REMEDY, layer_path
+from protocol.checkpoints.files import layer_path, rescue_remedy
 from protocol.checkpoints.tree import layer_name
 from protocol.error_codes import ErrorCode
 from protocol.names import VmDisk, VmName
@@ -85,8 +85,9 @@ def _find_layer(state: CoreState, text: str) -> tuple[VmRow, VmDisk] | None:
 def _unknown_state(vm: VmRow, disk: VmDisk, names: list[str]) -> Declined:
     cause = vm.checkpoints.failure.rstrip(".") or "they are still being read"
     newest = _layer(vm, disk, names[0]) if names else disk
+    path = f"{newest.volume}/{newest.path}"
     message = (
         f"The present state of {disk.path} is unknown without the checkpoints of VM {vm.name}: "
-        f"{cause}. It was last known to be in {newest.volume}/{newest.path}. {RESCUE_REMEDY}"
+        f"{cause}. It was last known to be in {path}. {rescue_remedy(vm.name, path)}"
     )
     return Declined(ErrorCode.DISK_HAS_CHECKPOINTS, message)

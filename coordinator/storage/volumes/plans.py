@@ -15,6 +15,7 @@ from coordinator.store.rows import CLUSTER
 from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import PART_ROWS, WriteSet
+from protocol.advice import advise
 from protocol.disks import VOLUME_BYTES_MIN, DiskContent, DiskRole, volume_label
 from protocol.error_codes import ErrorCode
 from protocol.names import VolumeName
@@ -117,8 +118,8 @@ def check_can_hold_volume(state: CoreState, row: DiskRow, force: bool) -> Declin
         return Declined(ErrorCode.DISK_UNREAD, message)
     if content in (DiskContent.FOREIGN, DiskContent.DAMAGED) and not force:
         message = (
-            f"{row.name} holds {content.value} (5964), and formatting would destroy it. Pass "
-            "--force to `hvlab csv add` to format it anyway."
+            f"{row.name} holds {content.value} (5964), and formatting would destroy it. "
+            f"`{advise('csv add', row.name, force=True)}` formats it anyway."
         )
         is_damaged = content is DiskContent.DAMAGED
         return Declined(ErrorCode.DISK_NOT_BLANK, message, is_lab_limit=not is_damaged)

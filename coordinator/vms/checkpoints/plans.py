@@ -23,6 +23,7 @@ from coordinator.vms.checkpoints import configuration, workers
 from coordinator.vms.checkpoints.endings import with_tree
 from coordinator.vms.checkpoints.resuming import check_can_resume
 from coordinator.vms.program_changes import check_held_programs
+from protocol.advice import advise
 from protocol.checkpoints.jobs import PREPARATION, Job, JobKind, describe_no_production
 from protocol.checkpoints.tree import CHECKPOINTS_MAX, Checkpoint
 from protocol.error_codes import ErrorCode
@@ -220,9 +221,10 @@ class CreateCheckpointPlan(_CheckpointPlan[CreateCheckpoint]):
 
     def _check(self, vm: VmRow) -> Declined | None:
         if vm.settings.checkpoint_type == "Disabled":
+            command = advise("vm set", vm.name, checkpoint_type="Standard")
             message = (
-                f"Checkpoints are disabled for VM {vm.name}: change its checkpoint type (`hvlab "
-                "vm set --checkpoint-type`)."
+                f"Checkpoints are disabled for VM {vm.name}: change its checkpoint type "
+                f"(`{command}`)."
             )
             return Declined(ErrorCode.CHECKPOINTS_DISABLED, message)
         if len(vm.checkpoints.tree.checkpoints) >= CHECKPOINTS_MAX:

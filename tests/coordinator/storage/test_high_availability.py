@@ -40,7 +40,7 @@ def test_moving_running_local_vm_is_refused(request_: Request) -> None:
     assert (refusal.status, refusal.code) == (409, "not-highly-available")
     assert refusal.message == (
         "VM sql01 is not on shared storage, so it is not highly available and stays on node a:"
-        " move its files to a shared volume (`hvlab vm move-storage`)."
+        " move its files to a shared volume (`hvlab vm move-storage sql01 --to Volume1`)."
     )
     assert world.vm("sql01")["node"] == "a"
 

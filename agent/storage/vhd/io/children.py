@@ -17,6 +17,7 @@ from agent.storage.vhd.io.files import NO_EPOCH, NO_VM, FileStore, RawFile
 from agent.storage.vhd.io.layer import describe, load_layer, read_sparse_headers
 from agent.storage.vhd.io.read_ahead import ReadAhead
 from agent.storage.vhd.locators import locator_of, resolve_locator, same_file
+from protocol.advice import advise
 from protocol.checkpoints.files import TREE_FILE, DamagedTree, is_checkpoint_file, parse_tree
 from protocol.errors import ClusterError, NotReady
 from protocol.messages import FolderEntry
@@ -110,7 +111,7 @@ def _known_child(parent: VhdPath, child: VhdPath) -> HasChildren:
     role = "a checkpoint's disk " if is_checkpoint_file(child.path) else ""
     return HasChildren(
         f"{parent} is the parent of {role}{child}, which a change would destroy: merge that "
-        "first, or use a copy of the parent (`hvlab vhd convert`)."
+        f"first, or use a copy of the parent (`{advise('vhd convert', parent, 'NEW_PATH')}`)."
     )
 
 
@@ -119,7 +120,8 @@ def _unreachable_child(parent: VhdPath, child: VhdPath) -> HasChildren:
     remedy = f"have node {node} Up in the cluster" if node else f"bring {child.volume} online"
     return HasChildren(
         f"{parent} is recorded as the parent of {child}, which cannot be read now and which a "
-        f"change would destroy: {remedy}, or use a copy of the parent (`hvlab vhd convert`)."
+        f"change would destroy: {remedy}, or use a copy of the parent "
+        f"(`{advise('vhd convert', parent, 'NEW_PATH')}`)."
     )
 
 

@@ -11,12 +11,12 @@ from agent.storage.vhd.io.files import Progress
 from agent.storage.vhd.io.operations import copy_disk
 from agent.vm.saved_state import parse_metadata
 from protocol.checkpoints.files import (
-    RESCUE_REMEDY,
     DamagedTree,
     format_tree,
     layer_path,
     memory_folder,
     parse_tree,
+    rescue_remedy,
     tree_path,
 )
 from protocol.checkpoints.tree import NO_TREE, Tree
@@ -29,7 +29,7 @@ DAMAGE = (NoSuchFile, Damaged, BadParent, DamagedTree)
 
 
 def with_remedy(damage: Exception) -> str:
-    return f"{str(damage).rstrip('.')}. {RESCUE_REMEDY}"
+    return f"{str(damage).rstrip('.')}. {rescue_remedy()}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,7 +84,7 @@ class CheckpointFiles:
     def missing_tree(self) -> Refused:
         return Refused(
             f"{self.volume}{tree_path(self.folder)} is missing, so the newest data of the VM's "
-            f"disks cannot be found. {RESCUE_REMEDY}"
+            f"disks cannot be found. {rescue_remedy()}"
         )
 
     async def memory_epoch(self, folder: str) -> Epoch | None:

@@ -18,7 +18,7 @@ from agent.storage.vhd.locators import same_file
 from agent.vm.checkpoints.events import CheckpointsChanged
 from agent.vm.checkpoints.io.files import DAMAGE, CheckpointFiles, with_remedy
 from agent.vm.checkpoints.io.merge_check import MergeCheck
-from protocol.checkpoints.files import RESCUE_REMEDY, format_tree, memory_folder
+from protocol.checkpoints.files import format_tree, memory_folder, rescue_remedy
 from protocol.checkpoints.jobs import CANCELLED, FIRST_ATTEMPT, PREPARATION, JobKind
 from protocol.checkpoints.tree import Layer, Tree, layer_name
 from protocol.errors import ClusterError, Refused
@@ -181,7 +181,7 @@ class CheckpointJob:
             except VolumeFull:
                 raise Refused(
                     f"merging its disks needs {format_size(size_bytes)} on {volume}: free up "
-                    f"space. {RESCUE_REMEDY}"
+                    f"space. {rescue_remedy(self._order.vm)}"
                 ) from None
             await store.remove_file(volume, self._merge_reservation)
 

@@ -13,6 +13,7 @@ from agent.vm.qemu.io.linked_device import LinkedDevice
 from agent.vm.qemu.io.nic import NetworkAdapter
 from agent.vm.qemu.io.program import ProgramSettings
 from agent.vm.qemu.program_output import BOOTED, RESTORED
+from protocol.advice import advise
 from protocol.errors import Refused
 from protocol.names import VmName
 from protocol.vm_settings.adapter_list import adapters_of
@@ -64,7 +65,8 @@ def create_devices(context: DeviceContext) -> list[Device]:
     if ring is not None:
         devices.append(Disks(context, ring))
     elif guest is not None and guest.boot == "disk":
-        raise Refused("The VM boots from its disk, but has none: add one with hvlab vm add-disk.")
+        command = advise("vm add-disk", context.config.name, "SIZE")
+        raise Refused(f"The VM boots from its disk, but has none: add one with `{command}`.")
     if context.config.spec.dvds:
         devices.append(DvdDrives(context))
     return devices

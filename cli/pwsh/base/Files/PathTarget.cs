@@ -101,7 +101,7 @@ public sealed class PathTarget
         var location = VolumeMirror.Location(Disk);
         var (holder, remedy) = Disk.Str("vm") is { } vm
             ? ($" of VM {vm}", "Move-VMStorage")
-            : ("", "hvlab vhd move");
+            : ("", $"hvlab vhd move {HvlabProgram.Quote(location)} NEW_PATH");
         var message = $"{DataDrives.Show(path)} is both the virtual disk {location}{holder} and {file}. "
             + $"Move the disk away with {remedy}, or go to that folder and rename the other with /bin/mv.";
         return new("path-conflict", message, ErrorCategory.ResourceExists, path) { IsLabLimit = true };

@@ -83,7 +83,7 @@ static class Power
         });
         var reached = VirtualMachine.StateOf(row);
         if (reached == wanted) return;
-        var reason = row.Str("reason") is { Length: > 0 } text ? text : $"hvlab events --group '{row.Str("name")}' shows why";
+        var reason = row.Str("reason") is { Length: > 0 } text ? text : $"hvlab events --group {HvlabProgram.Quote(row.Str("name"))} shows why";
         throw new HvlabException(code, $"VM {row.Str("name")} is {reached}, not {wanted}: {reason}", ErrorCategory.OperationStopped, vm);
     }
 }

@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from agent.storage.errors import VolumeFull
-from protocol.checkpoints.files import RESCUE_REMEDY
+from protocol.checkpoints.files import rescue_remedy
 from protocol.checkpoints.jobs import CANCELLED, PREPARATION, JobKind
 from protocol.vm_files import VhdPath
 from tests.agent.vm.checkpoints.io.kill_matrix import (
@@ -113,7 +113,7 @@ async def test_lost_layer_refuses_the_deletion_but_not_the_apply(vm):
     result = await vm.job(await vm.order(JobKind.DELETE, "one")).run()
 
     assert str(lost) in result.reason
-    assert RESCUE_REMEDY in result.reason
+    assert rescue_remedy() in result.reason
     assert contents(vm) == before
     await vm.run(JobKind.APPLY, "one")
 
@@ -143,7 +143,7 @@ async def test_lost_tree_is_not_read_as_empty_unless_the_vm_was_deleted(vm):
     result = await vm.job(order).run()
 
     assert result.tree is None
-    assert RESCUE_REMEDY in result.reason
+    assert rescue_remedy() in result.reason
 
 
 async def test_apply_that_was_committed_without_its_memory_is_no_success(vm):
