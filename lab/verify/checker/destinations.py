@@ -106,7 +106,7 @@ def _done(record: Record, *operations: str) -> Iterator[tuple[Request, str, floa
         body = request.body or {}
         target = nodes.get(str(body.get("to")).casefold())
         is_accepted = request.is_done and request.began_s > record.lab.at
-        is_own = request.cluster is None and not body.get("dry_run")
+        is_own = request.cluster is None
         if request.operation in operations and is_accepted and is_own and target is not None:
             yield request, target, request.ended_s or math.inf
 

@@ -155,7 +155,7 @@ class Histories:
 
     def _forget_changed_files(self, request: Request) -> None:
         may_change = "Vhd" in request.operation and request.operation != "compactVhd"
-        if not may_change or "dry_run" in request.options:
+        if not may_change:
             return
         if request.path is None or request.operation == "mergeVhd":  # it may be any file
             self._detached.clear()
@@ -242,8 +242,6 @@ def _requested_changes(record: Record) -> Iterator[_Change]:
 
 
 def _replaced_files(record: Record, request: Request, vm: str) -> Iterator[_Change]:
-    if "dry_run" in request.options:
-        return
     lines = [line for line in record.lines_of(Storage) if line.vm == vm and line.files]
     if request.path is None or not lines:  # it may have been any of the VM's disks
         yield _Change(request.began_s, vm, Ending.REPLACED)

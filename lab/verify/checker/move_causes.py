@@ -57,8 +57,7 @@ def causes_of_moves(record: Record) -> dict[Move, list[Cause]]:
     """A request that names a VM is the cause of at most one move."""
     coming: defaultdict[str | None, deque[Request]] = defaultdict(deque)
     for request in accepted_requests(record):
-        is_dry = bool(request.body and request.body.get("dry_run"))
-        if request.operation in (*MOVES, *STARTS, *MAY_MOVE) and not is_dry:
+        if request.operation in (*MOVES, *STARTS, *MAY_MOVE):
             coming[request.vm].append(request)
     unused: defaultdict[str, list[Request]] = defaultdict(list)
     causes = {}

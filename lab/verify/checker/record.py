@@ -414,6 +414,10 @@ class Request(Line):
     body: Annotated[dict[str, Value] | None, FailFast()] = field(default=None, hash=False)
     """The values that it gave, of those that the model needs. None of them is a secret."""
 
+    @property
+    def is_dry_run(self) -> bool:
+        return "dry_run" in self.options or bool(self.body and self.body.get("dry_run"))
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Shown(Line):
@@ -529,10 +533,15 @@ class InvalidRecord(ValueError):
 
 
 class Record:
-    """The lines of a record, in order and indexed by type."""
+    """The lines of a record, in order and indexed by type.
+
+    Dry runs are left out, so that no rule takes one for a cause or an excuse.
+    """
 
     def __init__(self, lines: Iterable[Line]) -> None:
-        self.lines = tuple(lines)
+        self.lines = tuple(
+            line for line in lines if not (isinstance(line, Request) and line.is_dry_run)
+        )
         self._by_type: defaultdict[type[Line], list[Any]] = defaultdict(list)
         copies: defaultdict[str, defaultdict[str, list[Guest]]]
         copies = defaultdict(lambda: defaultdict(list))

@@ -64,8 +64,6 @@ def effects_of(step: Step) -> list[Effect]:
     is_for_another = request.cluster is not None and name_key(request.cluster) != name_key(own_name)
     if request.body is None or transition is None or is_for_another:
         return list(EVERYTHING)
-    if request.body.get("dry_run"):
-        return []
     return list(exactly(transition, always(*EVERYTHING))(step))
 
 

@@ -15,6 +15,8 @@ from lab.verify.checker.record import (
     Networks,
     Program,
     Reading,
+    Record,
+    Request,
     Shown,
     Status,
     Wires,
@@ -310,3 +312,10 @@ def test_volume_is_known_by_its_disk_when_its_name_goes_to_another():
 
     assert verdict("I11", [removed, added]) is Verdict.KEPT
     assert verdict("I11", [removed, added, renamed]) is Verdict.BROKEN
+
+
+def test_no_rule_sees_a_dry_run():
+    real = Request(at=1.0, id="1", operation="evictNode", subject="node1", began_s=1.0)
+    dry = replace(real, id="2", options=("dry_run",))
+
+    assert Record([real, dry]).lines == (real,)
