@@ -7,7 +7,7 @@ Without a file, prints all of them. With one, replaces the text between each `<!
 import itertools
 import re
 import sys
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 
 from agent.migration import source_states, target_states
@@ -57,6 +57,8 @@ BLOCK = re.compile(r"(<!-- printed: ([a-z-]+) -->\n)(.*?)(<!-- end -->)", re.DOT
 
 CLUSTER = ClusterId("c")
 
+ABORTED = "AbortedLocally"
+
 
 def fenced(diagram: str) -> str:
     return f"```mermaid\n{diagram}```\n"
@@ -69,6 +71,31 @@ def state_diagram(transitions: Iterable[Transition], first: str, last: str) -> s
     """
     shown = (Transition(move.before, _bracketed(move.on), move.after) for move in transitions)
     return fenced(render_mermaid(shown, first, last))
+
+
+def migration_diagram(transitions: Sequence[Transition], first: str) -> str:
+    """Render the diagram of a source or a target, and a table of its local aborts.
+
+    Most states abort on the same events, and those edges would hide the others.
+    """
+    drawn = [move for move in transitions if move.after != ABORTED]
+    aborts = [move for move in transitions if move.after == ABORTED]
+    return state_diagram(drawn, first, "Done") + "\n" + _abort_table(aborts)
+
+
+def _abort_table(aborts: Iterable[Transition]) -> str:
+    """Render a table with one row for the events that abort in the same states."""
+    states_by_event: dict[str, set[str]] = {}
+    for move in aborts:
+        states_by_event.setdefault(_bracketed(move.on), set()).add(move.before)
+
+    events_by_states: dict[str, list[str]] = {}
+    for event, states in states_by_event.items():
+        events_by_states.setdefault(", ".join(sorted(states)), []).append(event)
+
+    lines = [f"| events that lead to `{ABORTED}` | from |", "|---|---|"]
+    lines += [f"| {', '.join(events)} | {states} |" for states, events in events_by_states.items()]
+    return "\n".join(lines) + "\n"
 
 
 def _bracketed(label: str) -> str:
@@ -209,8 +236,8 @@ def node_state_table() -> str:
 
 
 DIAGRAMS: Mapping[str, Callable[[], str]] = {
-    "source": lambda: state_diagram(source_states.TRANSITIONS, "Connecting", "Done"),
-    "target": lambda: state_diagram(target_states.TRANSITIONS, "Reserving", "Done"),
+    "source": lambda: migration_diagram(source_states.TRANSITIONS, "Connecting"),
+    "target": lambda: migration_diagram(target_states.TRANSITIONS, "Reserving"),
     "attempt": attempt_diagram,
     "node": node_state_table,
 }
