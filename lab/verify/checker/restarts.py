@@ -6,6 +6,7 @@ own exit. What the cluster logs never excuses a loss. At most it makes the loss 
 
 import itertools
 import math
+from bisect import bisect_left, bisect_right
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
@@ -151,13 +152,17 @@ class RestartJudge:
         for line in record.lines_of(Settings):
             volumes.setdefault(line.vm, set()).update(line.volumes)
         self._dependencies = find_dependencies(record, volumes)
+        ends_s = (each.ended_s or each.began_s + AFTERMATH_S for each in self._requests)
+        self._last_ends_s = list(itertools.accumulate(ends_s, max))
         self._attempts = {line.attempt: line for line in record.lines_of(Attempt)}.values()
 
     def judge(self, loss: Loss) -> Evidence:
         last = loss.old[-1]
         subject = f"the restart of {last.vm} at {loss.restart.at_s - self._record.lab.at:.1f} s"
         for_vm = VmRequests.during(self._record, last.vm, loss.hosts, loss.during)
-        requests = [each for each in self._requests if _may_apply(each, loss, for_vm)]
+        first = bisect_left(self._last_ends_s, loss.since_s - AFTERMATH_S)
+        until = bisect_right(self._requests, loss.restart.until_s, key=lambda each: each.began_s)
+        requests = [each for each in self._requests[first:until] if _may_apply(each, loss, for_vm)]
         is_own_exit = last.ended_by == "guest" and last.reports_ready is not None
         is_requested = any(
             for_vm.may_lose_memory(each) and not self._booted_in_place_of_a_revert(each, loss)

@@ -12,6 +12,8 @@ from lab.verify.checker.record import Guest, Line, Program, Record, Status, View
 ARBITRATION_S = 20.0
 """The default time that nodes get to take over a witness, before quorum counts as lost."""
 
+OF_FACTS = (Status, View, Guest, Wires, Program)
+
 
 @dataclass(slots=True)
 class _Facts:
@@ -66,17 +68,20 @@ def check_status(record: Record) -> Iterator[Evidence]:
     violations: dict[str, Counterexample] = {}
     examined = set[float]()
     fault_at = record.lines[0].at
+    status: Status | None = None
     for line in record.lines:
-        if line.at - fault_at > bound_s and (status := facts.current_status()):
+        if status is not None and line.at - fault_at > bound_s:
             examined.add(status.at)
             for text, since in false_since.items():
                 if line.at - since.at > bound_s and text not in violations:
                     waited = f"for {line.at - since.at:.0f} s {text}"
                     violations[text] = counterexample(waited, status, since, line, at_s=since.at)
+        if not isinstance(line, OF_FACTS):
+            continue
         if facts.apply(line):
             fault_at, false_since = line.at, {}
-        if isinstance(line, Status | View | Guest | Wires | Program):
-            false_since = {text: false_since.get(text, line) for text in _differences(facts)}
+        status = facts.current_status()
+        false_since = {text: false_since.get(text, line) for text in _differences(facts)}
     if not examined:
         raise NotCheckable(f"the API never answered after {bound_s:.0f} s of unchanged faults")
     yield evidence_on("the cluster", len(examined), "statuses", violations.values())

@@ -59,12 +59,19 @@ def _check_views_remembered(record: Record) -> Iterator[Evidence]:
     newest: View | None = None
     examined = set[int]()
     violations: dict[int, Counterexample] = {}
+    has_changed = False
     for line in record.lines:
-        newest = committed.get(line.number, newest)
+        if line.number in committed:
+            newest = committed[line.number]
+            has_changed = True
         if isinstance(line, Program) and line.view is not None:
             disks[line.name] = line
-        if newest is None or line.at <= newest.at + record.lab.late_s or newest.view in violations:
+            has_changed = True
+        if not has_changed or newest is None:
             continue
+        if line.at <= newest.at + record.lab.late_s or newest.view in violations:
+            continue
+        has_changed = False
         examined.add(newest.view)
         behind = {name: seen for name, seen in disks.items() if 0 < (seen.view or 0) < newest.view}
         total = sum(newest.votes.values()) + newest.witness_votes
