@@ -143,7 +143,9 @@ def as_rich(table: Table) -> rich.table.Table:
     shown = rich.table.Table(title=table.title, caption_justify="left")
     for number, heading in enumerate(table.columns):
         has_sentences = all(row[number:] and row[number].endswith(".") for row in table.rows)
-        shown.add_column(heading, justify="right" if number and not has_sentences else "left")
+        is_figure = number > 0 and not has_sentences
+        # Names of cases often differ only at their end, which an ellipsis would hide.
+        shown.add_column(heading, justify="right" if is_figure else "left", overflow="fold")
     missing = [row for row in table.rows if table.is_missing(row)]
     for row in table.rows:
         if row not in missing:

@@ -1,3 +1,4 @@
+import io
 import json
 import re
 import xml.etree.ElementTree as xml
@@ -6,6 +7,7 @@ from html import escape
 from typing import Any
 
 import pytest
+import rich.console
 
 from lab.bench.benchmark import PartResult, goal_evidence, not_measured
 from lab.bench.experiment.saved import read_saved
@@ -15,7 +17,7 @@ from lab.bench.migration.comparison_runner import CaseResult, ComparisonResult, 
 from lab.bench.migration.comparisons import comparison
 from lab.bench.page import as_html
 from lab.bench.report import comparison_section, comparison_table, conclusion
-from lab.report.page import Machine, as_rich
+from lab.report.page import Machine, Table, as_rich
 from tests.support.parsed_html import MARKUP, ParsedHtml
 
 FORECASTS = comparison("goals/forecast")
@@ -172,3 +174,17 @@ def test_saved_comparison_has_the_total_time_of_an_experiment(tmp_path):
 
     assert first["total_s"] == 1.2
     assert first["copy_s"] == 1.0
+
+
+def test_name_that_is_wider_than_its_column_is_shown_whole():
+    table = Table(
+        "", ("case", "copy"), [("memory_in_use=24MiB", "1"), ("memory_in_use=48MiB", "2")]
+    )
+    console = rich.console.Console(width=20, file=io.StringIO())
+
+    console.print(as_rich(table))
+
+    first_column = [
+        line.split("│")[1] for line in console.file.getvalue().splitlines() if "│" in line
+    ]
+    assert "".join(first_column).replace(" ", "") == "memory_in_use=24MiBmemory_in_use=48MiB"
