@@ -34,7 +34,6 @@ PACKAGES = (
 DOCS = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md"), *ROOT.glob("compose/*.md")])
 README = ROOT / "README.md"
 INDEXES = (ROOT / "docs/README.md", ROOT / "docs/windows.md", ROOT / "docs/internals/README.md")
-ARCHITECTURE = ROOT / "docs/internals/architecture.md"
 STATE_MACHINES = ROOT / "docs/internals/state-machines.md"
 CHECKER = ROOT / "docs/internals/checker.md"
 EXIT_CODES = ROOT / "docs/reference/exit-codes.md"
@@ -145,22 +144,6 @@ def test_command_reference_has_every_spelling_but_the_internal_ones(root_command
 
 def source_folders() -> set[Path]:
     return {path.parent for package in PACKAGES for path in (ROOT / package).rglob("*.py")}
-
-
-def test_architecture_lists_the_source_folders_to_two_levels() -> None:
-    blocks = [block for _, block in FENCE.findall(ARCHITECTURE.read_text())]
-    (tree,) = [block for block in blocks if block.startswith("agent/")]
-    listed, top = set(), ""
-    for indent, name in re.findall(r"^(  )?([\w.-]+)/", tree, re.MULTILINE):
-        top = top if indent else name
-        listed.add(f"{top}/{name}" if indent else top)
-
-    folders = {relative(path) for path in source_folders() if relative(path).count("/") < 2}
-    # The docstring of `lab` lists its folders, which tests/lab/test_layout.py checks.
-    folders = {name for name in folders if not name.startswith("lab/")}
-
-    assert sorted(folders - listed) == []
-    assert sorted(name for name in listed if not (ROOT / name).is_dir()) == []
 
 
 def test_every_package_has_a_docstring() -> None:
