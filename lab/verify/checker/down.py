@@ -254,11 +254,21 @@ def _judge(record: Record, stop: Disruption, last: Guest | None) -> Evidence:
     text = _describe(record, stop, wait)
     is_refuted = wait is not None and bool(wait.refutation) and not wait.is_brief
     bound_s = _bound_s(record, stop)
-    evidence = overdue(
-        record, vm, text, line, since_s, bound_s, stop.at_s, needs_work=not is_refuted
-    )
+    needs_work = not (is_refuted or _lacks_a_decision(record, stop))
+    evidence = overdue(record, vm, text, line, since_s, bound_s, stop.at_s, needs_work=needs_work)
     is_isolated = stop.node in lost_nodes(record) and _may_be_kept(record, stop)
     return replace(evidence, is_pending=False) if is_isolated else evidence
+
+
+def _lacks_a_decision(record: Record, stop: Disruption) -> bool:
+    """Its node was removed long ago, and the cluster has not even logged the VM's loss."""
+    due_s = stop.until_s - BOUND_FACTOR * BOUNDS_S["start"]
+    is_removed = any(
+        event.node == stop.node and stop.at_s < event.at < due_s
+        for event in record.events(EventId.NODE_REMOVED)
+    )
+    has_news = any(event.at > stop.at_s for event in record.lines_about(stop.vm, Event))
+    return is_removed and not has_news
 
 
 def _may_be_kept(record: Record, stop: Disruption) -> bool:

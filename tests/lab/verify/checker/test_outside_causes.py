@@ -40,6 +40,7 @@ def restart(*others, **ending):
 
 TURNS_OFF = replace(SETTINGS, at=41, saves=False)
 SETS_OFFLINE_ACTION = asked("setResource", "Virtual Machine vm1", "OfflineAction", at=40)
+REMOVED = Event(at=55, id=1135, node="node1")
 BUSY = Load(at=200, since_s=0, overload="a load of 9")
 RESTARTS = {
     "no cause": (restart(), BROKEN),
@@ -178,6 +179,8 @@ OUTAGES = {
     "not due": (down(end_s=60), "expected"),
     "a little late": (down(end_s=70), "unchecked"),
     "overload": (down(BUSY), "unchecked"),
+    "overload, but no failover is decided": (down(BUSY, REMOVED), "violations"),
+    "overload after the decision": (down(BUSY, REMOVED, logged(1069)), "unchecked"),
     "no quorum": (down(fault("node2", at=51, silences=True)), "expected"),
     "other fault": (down(fault("node2", CUTS_NODE_OFF, at=51)), "expected"),
     "no place": (down(logged(1205)), "unchecked"),
