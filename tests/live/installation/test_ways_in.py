@@ -121,9 +121,7 @@ def test_built_in_example_has_the_finding_that_the_readme_shows(user, tmp_path):
         r"```powershell\n(.*?)```.*?```text\n(.*?)```", (ROOT / "README.md").read_text(), re.S
     ).groups()
 
-    output = user.run(
-        "hvlab rehearse example --case migration-fails@Suspend-ClusterNode:1", tmp_path, code=1
-    )
+    output = user.run("hvlab rehearse example --case no-room@node2", tmp_path, code=1)
 
     assert all(line in output for line in script.splitlines())
     assert fits(tolerant(f"...\n{shown}...\n"), tolerant(output)), output
