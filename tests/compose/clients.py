@@ -134,7 +134,8 @@ def check_linux_guest(project: Project) -> None:
 def _documented_proxy(project: Project) -> Iterator[None]:
     """Run the Linux guest's container from the override file that the manual prints."""
     manual = (project.folder / "README.md").read_text(encoding="utf-8")
-    (text,) = re.findall(r"```yaml\n(.*?)```", manual, re.DOTALL)
+    blocks = re.findall(r"```yaml\n(.*?)```", manual, re.DOTALL)
+    (text,) = (block for block in blocks if f"hostname: {LINUX}" in block)
     with tempfile.TemporaryDirectory() as folder:
         override = Path(folder, "compose.override.yaml")
         override.write_text(text.replace("compose.yaml", project.files[0]), encoding="utf-8")
