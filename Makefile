@@ -196,7 +196,7 @@ linux-faults: $(INSTALLED) ## kill and freeze every party of a Linux guest's mig
 	@$(VENV)/bin/hvlab image build
 	@HVLAB_ALL_FAULTS=1 $(VENV)/bin/pytest tests/live/linux/test_linux_driver.py -k "fault or checker"
 
-linux-migrations: $(INSTALLED) ## 50 verified migrations of a loaded Linux guest for each dirty tracker, with 1 and 2 processors; CASE=compare-2 selects one, MIGRATIONS=10 shortens it
+linux-migrations: $(INSTALLED) ## 50 verified migrations of a loaded Linux guest for each dirty tracker, with 1 and 2 processors
 	@$(VENV)/bin/hvlab image build
 	@HVLAB_MIGRATIONS=$(or $(MIGRATIONS),50) $(VENV)/bin/pytest -sv --time-limit=0 tests/live/linux/test_linux_migrations.py -k "$(CASE)"
 

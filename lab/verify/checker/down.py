@@ -261,14 +261,17 @@ def _judge(record: Record, stop: Disruption, last: Guest | None) -> Evidence:
 
 
 def _lacks_a_decision(record: Record, stop: Disruption) -> bool:
-    """Its node was removed long ago, and the cluster has not even logged the VM's loss."""
+    """Return whether the VM's node was removed long ago, and no event about the VM followed.
+
+    Logging the loss takes one transaction, so a busy machine does not explain its absence.
+    """
     due_s = stop.until_s - BOUND_FACTOR * BOUNDS_S["start"]
     is_removed = any(
         event.node == stop.node and stop.at_s < event.at < due_s
         for event in record.events(EventId.NODE_REMOVED)
     )
-    has_news = any(event.at > stop.at_s for event in record.lines_about(stop.vm, Event))
-    return is_removed and not has_news
+    has_later_event = any(event.at > stop.at_s for event in record.lines_about(stop.vm, Event))
+    return is_removed and not has_later_event
 
 
 def _may_be_kept(record: Record, stop: Disruption) -> bool:

@@ -61,12 +61,11 @@ def test_simulation_column_matches_the_simulation():
     assert listed_under("simulation") == ids_reported_in("lab")
 
 
-def test_every_listed_id_is_in_a_checker_or_names_tests_that_exist():
+def test_every_listed_id_is_in_a_checker_or_points_at_code_that_exists():
     in_checkers = {invariant.id for invariant in INVARIANTS} | ids_reported_in("lab")
     for row in ROWS:
-        named = re.findall(r"`([\w/]+\.py)(?:::(\w+))?`", row["tests"])
-        is_unchecked = "No test checks this." in row["text"]
-        assert named or is_unchecked or row["id"] in in_checkers, row["id"]
+        named = re.findall(r"`(\w+/[\w/]+\.py)(?:::(\w+))?`", row["text"] + row["tests"])
+        assert named or row["id"] in in_checkers, row["id"]
         for file, test in named:
             source = (ROOT / file).read_text()
             assert not test or f"def {test}(" in source, (row["id"], file, test)
