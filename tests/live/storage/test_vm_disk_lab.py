@@ -8,6 +8,7 @@ import pytest
 from lab.common.polling import until
 from lab.deploy.cluster import Cluster, running_cluster
 from lab.faults import process_ops, san_admin
+from lab.process.clock import steady_time
 from lab.process.home import Home
 from lab.topology.topology import parse_topology
 from lab.verify.chaos.storage.disks import scan_entries
@@ -76,7 +77,7 @@ async def test_dedicated_disk_keeps_acknowledged_writes_across_migration_and_fai
     judge = OnlineChecker()
     async with running_cluster(parse_topology(TOPOLOGY), Home(tmp_path)) as cluster:
         async with recording(cluster, judge):
-            await lived(cluster)
+            await lived(cluster, judge)
     accesses = Record(judge.lines).lines_of(Access)
     assert {access.does for access in accesses if access.ended_s is not None} == {"reads", "writes"}
     assert len({access.copy for access in accesses}) > PING_PONGS
@@ -84,7 +85,18 @@ async def test_dedicated_disk_keeps_acknowledged_writes_across_migration_and_fai
     assert not violations(check_writes(record))
 
 
-async def lived(cluster: Cluster) -> None:
+async def next_access(judge: OnlineChecker) -> None:
+    """Wait until the present copy uses its disk. `steps` may still be that of an earlier copy."""
+    since_s = steady_time()
+
+    async def is_recorded() -> bool | None:
+        accesses = Record(judge.lines).lines_of(Access)
+        return any(access.began_s > since_s for access in accesses) or None
+
+    await until("the guest did not use its disk", is_recorded)
+
+
+async def lived(cluster: Cluster, judge: OnlineChecker) -> None:
     """Run the whole scenario on one lab."""
     await created(cluster, LEDGER)
     await cluster.wait_online("sql01", 10)
@@ -97,6 +109,7 @@ async def lived(cluster: Cluster) -> None:
         assert record["blackout"]["storage"] > 0
         row = await disk(cluster)
         assert (row["state"], row["owner"]) == ("Online", to)
+    await next_access(judge)
     before = (await cluster.vm("sql01"))["steps"]
     await cluster.wait_online("sql01", before)
     moved = await cluster.api.post("/groups/sql01/move", {"to": "node2"})
@@ -104,6 +117,7 @@ async def lived(cluster: Cluster) -> None:
     await cluster.wait_online("sql01", before, not_on="node1")
     went_on = await cluster.api.get("/log", group="sql01", id=9036)
     assert [event["node"] for event in went_on] == ["node2"], "it did not start anew"
+    await next_access(judge)
     await cluster.wait_ended(await cluster.migrate("sql01", "node1"))
 
     counted = (await cluster.vm("sql01"))["steps"]

@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from agent.guests.ledger_log import WINDOW
 from hvlab import Lab
 from tests.support.forked_commands import run_hvlab
 from tests.support.polling import wait_for
@@ -40,6 +41,16 @@ def local_file(lab, pattern):
     return path
 
 
+def wait_for_new_entries(lab, vm):
+    """A VM is Online before its guest has written anything. Entries in flight are not new."""
+
+    def read_steps():
+        return run(lab, f"vm show {vm}")["steps"] or 0
+
+    before = wait_for(read_steps, bool)
+    wait_for(read_steps, lambda steps: steps > before + WINDOW)
+
+
 def test_full_volume_leaves_guest_saved_state_and_checkpoints(lab):
     run(lab, f"vm create full {LEDGER} --disk 8MiB --dynamic-disks --volume Volume1 --off")
     for line in ("checkpoint create full one", "vm start full", "checkpoint create full two"):
@@ -67,10 +78,12 @@ def test_full_volume_leaves_guest_saved_state_and_checkpoints(lab):
 def test_clone_leaves_its_parent_and_is_rescued_after_damage(lab):
     run(lab, "vhd create node1:/T/base.vhd 8MiB --dynamic")
     run(lab, f"vm create clone {LEDGER} --parent node1:/T/base.vhd --volume node1:/VMs")
+    wait_for_new_entries(lab, "clone")
     run(lab, "checkpoint create clone one")
     run(lab, "migrate clone --to node2 --storage node2:/Moved")
     run(lab, "vhd delete node1:/T/base.vhd")
     run(lab, "checkpoint apply clone one")
+    wait_for_new_entries(lab, "clone")
     run(lab, "vm stop clone")
     disk, folder = "node2:/Moved/clone/disk1.vhd", local_file(lab, "Moved/clone/checkpoints")
     (layer,), tree = folder.glob("*.avhd"), folder / "tree.json"
