@@ -206,6 +206,11 @@ def test_refused_dialog_names_the_field_and_changes_nothing(ui, console_lab) -> 
     ui.press("OK")
     expect(ui.dialog.get_by_role("alert")).to_contain_text("Period (hours) cannot be 5000")
     expect(ui.dialog.locator("[aria-invalid=true]")).to_have_accessible_name("Period (hours)")
+    ui.dialog.get_by_role("tab", name="General").click()
+    ui.dialog.get_by_label("Description").fill("x" * 1025)
+    ui.press("OK")
+    expect(ui.dialog.get_by_role("alert")).to_contain_text("at most 1024 characters")
+    expect(ui.dialog.locator("[aria-invalid=true]")).to_have_accessible_name("Description")
     ui.finish("Cancel")
 
     ui.action("New virtual machine")

@@ -52,7 +52,7 @@ async def test_remote_management_methods_are_toggled_individually() -> None:
 WRONG: tuple[tuple[Any, str], ...] = (
     ({"failover_clustering": "yes"}, "Invalid field 'failover_clustering'"),
     ({"remote_management": {"Telnet": True}}, "Invalid field 'remote_management'"),
-    ({"remote_management": {"MMC": 1}}, "Invalid field 'remote_management'"),
+    ({"remote_management": {"MMC": 1}}, "Invalid field 'remote_management.MMC'"),
     ({"edition": "Enterprise"}, "Unknown field 'edition'"),
 )
 
