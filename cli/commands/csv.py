@@ -11,6 +11,7 @@ from cli.render import storage as views
 from cli.results import watch_memory
 from cli.session import Command, Data, NoWait, Session, examples
 from cli.waiting import check_owner, wait_for_row
+from protocol.advice import advise
 from protocol.error_codes import ErrorCode
 from protocol.vm_files import on_drive_c
 
@@ -88,7 +89,8 @@ async def enable(
 
 async def list_volumes(session: Session) -> int:
     rows = await session.api.get("/volumes")
-    empty_message = "There are no shared volumes. Create one from a disk with hvlab csv add."
+    command = advise("csv add", "DISK")
+    empty_message = f"There are no shared volumes. Create one from a disk with {command}."
     session.show(rows, lambda: [views.volumes(rows)] if rows else [empty_message])
     return EXIT_OK
 

@@ -6,6 +6,7 @@ from coordinator.quorum.assignment import WITNESS_KIND_BY_MODE
 from coordinator.requests import Declined
 from coordinator.storage.disks import quorum_disk
 from coordinator.txn.state import CoreState
+from protocol.advice import advise
 from protocol.disks import witness_disk
 from protocol.error_codes import ErrorCode
 from protocol.names import NodeName, QuorumMode, Witness, WitnessKind
@@ -54,9 +55,12 @@ def check_supported(witness: Witness | None, personality: Personality) -> Declin
         return Declined(ErrorCode.PERSONALITY, f"{problem}.")
     if witness.path:
         return None
+    command = advise(
+        "quorum set", "NodeAndFileShareMajority", cloud_account="ACCOUNT", witness="FOLDER"
+    )
     message = (
         "A folder stands in for the storage account, and the coordinator cannot create one "
-        "that all nodes reach: give its path (`hvlab quorum set --witness`)."
+        f"that all nodes reach: give its path (`{command}`)."
     )
     return Declined(ErrorCode.BAD_WITNESS, message, is_lab_limit=True)
 

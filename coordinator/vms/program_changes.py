@@ -7,6 +7,7 @@ from coordinator import preconditions
 from coordinator.requests import Declined
 from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
+from protocol.advice import advise
 from protocol.container_image import ContainerImage, Program
 from protocol.error_codes import ErrorCode
 from protocol.errors import Refused
@@ -93,7 +94,7 @@ def _changed_program(old: Program, change: ProgramChange, image: ContainerImage 
         if change.command is not None or change.removed_variables:
             raise Refused(
                 f"The VM is from hvlab 0.7.0, and the defaults of its image {old.image} are no "
-                "longer in the cache: run hvlab image convert on that image's file."
+                f"longer in the cache: run {advise('image convert', 'FILE')} with its file."
             )
         return ContainerImage(old, (), ()).program_with(dict(change.environment), ())
     kept = [

@@ -43,6 +43,7 @@ from lab.topology.roles import ROLE_KEYS
 from lab.topology.rules import rule_requests, sites_of
 from lab.topology.san import volume_names
 from lab.topology.topology import Topology
+from protocol.advice import advise
 from protocol.api.vms import Vm
 from protocol.disks import DiskRole
 from protocol.error_codes import ErrorCode
@@ -250,7 +251,7 @@ class Applier:
             await self._api.put("/sites", {"sites": sites | {name: site}})
         if self._topology.quorum.witness and not self._topology.quorum.mode:
             mode = (await self._api.get("/quorum"))["mode"]
-            self._tell(f"the quorum mode stays {mode}: hvlab quorum set changes it")
+            self._tell(f"the quorum mode stays {mode}: {advise('quorum set', 'MODE')} changes it")
 
     async def _takes_vms(self, name: str) -> bool | None:
         """Return True once the node has its lease, and reaches the volumes that are online."""

@@ -136,7 +136,7 @@ class ShiftClock(GuestFault):
     offset_s: float = 60.0
 
     def _synthetic_remedy(self, name: str) -> str:
-        command = advise("fault fast-clock", self._vm["node"])
+        command = advise("fault clock", self._vm["node"], rate=1.01)
         return f"create it with --guest linux, or change its node's clock with {command}"
 
     def __post_init__(self) -> None:

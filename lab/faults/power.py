@@ -129,8 +129,8 @@ class NodePower:
         return [
             *lines,
             f"The shutdown of {self.node} ended the quorum, so the memory of {loss}. To keep it, "
-            "run hvlab vm save (Save-VM) before such a shutdown, or hvlab cluster stop "
-            "(Stop-Cluster), which saves the VMs on shared storage.",
+            f"run {advise('vm save', 'VM')} (Save-VM) before such a shutdown, or "
+            "hvlab cluster stop (Stop-Cluster), which saves the VMs on shared storage.",
         ]
 
     async def shut_down(self) -> None:

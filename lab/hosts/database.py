@@ -18,6 +18,7 @@ from lab.common.errors import LabError
 from lab.common.polling import Poll, until
 from lab.hosts.manifest import STATE, Manifest, Program
 from lab.process.home import unused_name
+from protocol.advice import advise
 from protocol.errors import StoreError
 from protocol.io import timeouts
 
@@ -119,7 +120,8 @@ async def _check_stopped(manifest: Manifest, rows: Iterable[Row]) -> None:
     if running:
         raise LabError(
             f"the database is not restored while these run: {', '.join(sorted(running))}. Stop "
-            "every host, and start those of etcd with hvlab hosts start --only-etcd"
+            "every host, and start those of etcd with "
+            f"{advise('hosts start', 'FOLDER', only_etcd=True)}"
         )
 
 

@@ -20,6 +20,7 @@ from cli.paths import path
 from lab.common.errors import LabError
 from lab.common.polling import Poll, until
 from lab.hosts.manifest import CA, NODE_TOKEN, STATE, TOKEN, Manifest
+from protocol.advice import advise
 from protocol.error_codes import ErrorCode
 from protocol.io import timeouts
 from protocol.io.os_errors import in_words
@@ -176,7 +177,8 @@ class NodeService:
     async def _connect(self) -> Client:
         """Return a client once a coordinator leads. Raises LabError."""
         if not self._manifest.api:
-            raise LabError("its folder names no API: run hvlab hosts init, and copy it again")
+            command = advise("hosts init", "TOPOLOGY", "FOLDER")
+            raise LabError(f"its folder names no API: run {command}, and copy it again")
         api = Client(",".join(self._manifest.api), http=_FolderHttp(self._folder))
         cause = "no coordinator answers"
         with contextlib.suppress(TimeoutError):

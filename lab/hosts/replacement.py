@@ -12,6 +12,7 @@ from lab.hosts.folders import write_private
 from lab.hosts.manifest import Manifest
 from lab.hosts.node_service import NodeService, Report
 from lab.hosts.supervisor import check_addresses, locked
+from protocol.advice import advise
 
 
 async def prepare_replacement(manifest: Manifest, folder: Path, report: Report) -> None:
@@ -53,8 +54,9 @@ def _check_sqlite(manifest: Manifest, folder: Path) -> None:
         return
     if not (coordinator.state_dir(folder) / STORE).exists():
         raise LabError(
-            f"host {manifest.host} had the only database: mount its disk, or use hvlab hosts "
-            "restore. With an empty one, hvlab hosts start tries the disk witness's copy"
+            f"host {manifest.host} had the only database: mount its disk, or use "
+            f"{advise('hosts restore', folder, 'FILE')}. With an empty one, "
+            f"{advise('hosts start', folder)} tries the disk witness's copy"
         )
 
 

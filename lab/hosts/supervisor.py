@@ -28,6 +28,7 @@ from lab.hosts.empty_member import Wait
 from lab.hosts.etcd_member import EtcdMember, without_listeners
 from lab.hosts.manifest import LOGS, STATE, Manifest, Program, read_manifest
 from lab.hosts.node_service import NodeService, Report
+from protocol.advice import advise
 from protocol.io.local_addresses import (
     is_absent,
     listening_socket,
@@ -325,7 +326,7 @@ def locked(folder: Path, manifest: Manifest) -> Iterator[None]:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
             raise LabError(
-                f"host {manifest.host} is already running: hvlab hosts stop stops it"
+                f"host {manifest.host} is already running: {advise('hosts stop', folder)} stops it"
             ) from None
         lock.truncate(0)
         lock.write(f"{os.getpid()}\n")

@@ -4,6 +4,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, fields, replace
 from typing import Any, TypeVar
 
+from protocol.advice import advise
 from protocol.names import VmSpec
 from protocol.vm_settings.drives import SCSI_CONTROLLERS_MAX
 from protocol.vm_settings.setting import Kind, Value, VmSetting, When
@@ -54,7 +55,7 @@ def _com_pipe(number: int) -> str:
         page="Management",
         maximum=256,
         unemulated=Unemulated(
-            "a lab has no named pipes", "use `hvlab vm console`", only_linux=True
+            "a lab has no named pipes", f"use `{advise('vm console', 'VM')}`", only_linux=True
         ),
     )
 

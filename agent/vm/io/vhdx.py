@@ -8,6 +8,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from agent.vm.io import vhdx_headers
+from protocol.advice import advise
 from protocol.errors import Refused
 from protocol.io.disk_image import refuse_differencing
 from protocol.names import VhdKind
@@ -22,7 +23,8 @@ def require_qemu_img(subject: str) -> str:
         return program
     raise Refused(
         f"{subject} is a VHDX, which needs qemu-img on the node: install the package qemu-utils, "
-        "or use a .vhd copy of the disk (`hvlab vhd convert` makes one of a disk of the lab)."
+        f"or use a .vhd copy of the disk (`{advise('vhd convert', 'PATH', 'NEW_PATH')}` makes one "
+        "of a disk of the lab)."
     )
 
 

@@ -253,7 +253,7 @@ def not_available_storage(row: DiskRow) -> Declined:
         if row.role is DiskRole.CSV
         else "first delete the VM that it belongs to"
         if row.role is DiskRole.VM
-        else "first choose another witness, or a mode without one (`hvlab quorum set`)"
+        else f"first choose another witness, or none (`{advise('quorum set', 'NodeMajority')}`)"
         if row.role is DiskRole.WITNESS
         else "first remove whatever uses it"
     )

@@ -11,6 +11,7 @@ from coordinator.storage.disks import queries, waits
 from coordinator.storage.vm import move_cleanup, namesakes, requirements, usage
 from coordinator.store.disk_rows import DiskRow
 from coordinator.txn.state import CoreState
+from protocol.advice import advise
 from protocol.error_codes import ErrorCode
 from protocol.names import NodeName, VmDisk, VmName, VmSpec
 from protocol.naming import NOT_IN_FILE_NAMES, file_key, is_file_name
@@ -34,7 +35,9 @@ def check_volumes(state: CoreState, vm: VmName, spec: VmSpec, start: bool) -> De
         if row is None or not queries.takes_any_vm(row):
             known = [r.volume for r in queries.sorted_disks(state) if queries.is_csv(r)]
             remedy = (
-                f"name one of {', '.join(known)}" if known else "add one first (`hvlab csv add`)"
+                f"name one of {', '.join(known)}"
+                if known
+                else f"add one first (`{advise('csv add', 'DISK')}`)"
             )
             message = f"There is no shared volume {volume!r} (5945): {remedy}."
             return Declined(ErrorCode.UNKNOWN_VOLUME, message)

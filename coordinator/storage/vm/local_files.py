@@ -15,6 +15,7 @@ from coordinator.store.disk_rows import DiskRow
 from coordinator.store.indexes import file_locations
 from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
+from protocol.advice import advise
 from protocol.checkpoints.files import is_checkpoint_file
 from protocol.error_codes import ErrorCode
 from protocol.names import NodeName, VmSpec, VolumeName
@@ -79,9 +80,8 @@ def check_agent(state: CoreState, node: NodeName) -> Declined | None:
     agent = state.agents.by_node(node)
     if agent is None or agent.hello.has_local_storage:
         return None
-    message = (
-        f"There is no local drive on node {node}: use a shared volume (`hvlab vm move-storage`)."
-    )
+    command = advise("vm move-storage", "VM", to="VOLUME")
+    message = f"There is no local drive on node {node}: use a shared volume (`{command}`)."
     return Declined(ErrorCode.LOCAL_STORAGE, message, is_lab_limit=True)
 
 

@@ -7,6 +7,7 @@ from coordinator.storage.disks import queries
 from coordinator.storage.volumes import reserve
 from coordinator.store.disk_rows import DiskRow, DiskState
 from coordinator.txn.state import CoreState
+from protocol.advice import advise
 from protocol.error_codes import ErrorCode
 from protocol.names import VmSpec
 from protocol.vm_files import initial_bytes
@@ -55,7 +56,7 @@ def _place_without_volumes(spec: VmSpec) -> VmSpec | Declined:
     if not spec.disks:
         return spec
     message = (
-        "The cluster has no shared volume for the virtual disks: add one first (`hvlab csv add`), "
-        "or create the VM on local storage (--local)."
+        "The cluster has no shared volume for the virtual disks: add one first "
+        f"(`{advise('csv add', 'DISK')}`), or create the VM on local storage (--local)."
     )
     return Declined(ErrorCode.DISK_WITHOUT_VOLUME, message)

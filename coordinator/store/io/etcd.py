@@ -41,6 +41,7 @@ from coordinator.store.upgrade import (
     parse_version,
     upgrade_row,
 )
+from protocol.advice import advise
 from protocol.errors import Refused, StoreError, StoreIndefinite
 from protocol.io import timeouts
 from protocol.version import UPGRADE_STEPS, VERSION, describe_other_release
@@ -172,7 +173,8 @@ class EtcdStore:
         await self.read_version()
         owner = await self._get_or_create(OWNER_KEY, {"lab": lab})
         if owner == RESTORE_OWNER:
-            raise Refused("the database is only partly restored: repeat hvlab hosts restore")
+            command = advise("hosts restore", "FOLDER", "FILE")
+            raise Refused(f"the database is only partly restored: repeat {command}")
         owning_lab = owner["lab"].removesuffix(OWNER_SUFFIX)
         if owning_lab != lab:
             raise Refused(
@@ -186,7 +188,7 @@ class EtcdStore:
             raise Refused(
                 f"another coordinator named {name!r} uses the prefix {self._root[:-1]!r}: choose "
                 "another --leader-name, or another --cluster-prefix for this cluster. If this "
-                "host has lost its state, run hvlab hosts replace"
+                f"host has lost its state, run {advise('hosts replace', 'FOLDER')}"
             )
         if owner["lab"] == lab:
             marked = self._write_op(OWNER_KEY, store.pack({"lab": lab + OWNER_SUFFIX}))

@@ -45,6 +45,7 @@ from lab.net.fabric.layout import COMPOSE
 from lab.process.home import Home
 from lab.process.interrupts import interrupt_on_termination, uninterrupted
 from lab.topology.topology import Topology
+from protocol.advice import advise
 from protocol.client.io.site import Site
 from protocol.error_codes import ErrorCode
 from protocol.io.clock import boottime
@@ -193,7 +194,7 @@ def _keep_or_set_aside(
     if is_complete:
         raise TopologyError(
             f"{folder} has finished runs that had other conditions ({changes}): choose another "
-            "folder with --output, and compare the two with hvlab compare"
+            f"folder with --output, and compare the two with {advise('compare', folder, 'NEW')}"
         )
     copies = (folder / f"runs-{number}.jsonl" for number in itertools.count(1))
     copy = next(path for path in copies if not path.exists())

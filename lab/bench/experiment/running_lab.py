@@ -8,6 +8,7 @@ from lab.bench.experiment.testbed import Place, Testbed
 from lab.common.errors import LabError
 from lab.deploy.cluster import Cluster
 from lab.process.interrupts import uninterrupted
+from protocol.advice import advise
 from protocol.units import exact_size
 
 
@@ -46,9 +47,9 @@ class RunningLab(Testbed):
             with uninterrupted():
                 await self.abandon()
         except LabError as error:
+            commands = (advise(words, vm) for vm in self.vms for words in ("vm stop", "vm delete"))
             raise LabError(
-                f"the experiment's VMs may still be in the lab ({error}): run hvlab vm stop and "
-                f"hvlab vm delete for {', '.join(self.vms)}"
+                f"the experiment's VMs may still be in the lab ({error}): run {'; '.join(commands)}"
             ) from error
         finally:
             self._guest = None
