@@ -129,15 +129,21 @@ async def _observe(lab: LabRecord, words: Sequence[str], lines: list[Line]) -> D
             if recorder.stop.is_set() or not await asyncio.to_thread(is_pending, states):
                 break
 
-    async def finish(last_words: Sequence[str]) -> None:
-        if "settle" in last_words and not recorder.stop.is_set():
-            await settle()
-        async for _ in Poll(CLEANUP_WAIT_S, 0.05):  # a test may end right after a migration
+    async def follow_cleanup() -> None:
+        """A test may end right after a migration."""
+        async for _ in Poll(CLEANUP_WAIT_S, 0.05):
             if recorder.stop.is_set():
                 break
             await recorder.catch_up()
             if not awaits_cleanup(Record(lines)):
                 break
+
+    async def finish(last_words: Sequence[str]) -> None:
+        settles = "settle" in last_words and not recorder.stop.is_set()
+        if settles:
+            await settle()  # which also brings the record up to date
+        if not settles or awaits_cleanup(Record(lines)):
+            await follow_cleanup()
         recorder.stop.set()
 
     api = Client(url)

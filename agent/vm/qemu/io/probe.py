@@ -1,5 +1,6 @@
 """Finds out whether this machine can run Linux guests, and what it lacks if not."""
 
+import functools
 import mmap
 import os
 import platform
@@ -159,16 +160,31 @@ def _probe_wrapper(program: str) -> str | None:
     return str(WrapperError(program)) if pids and pids != [str(child.pid)] else None
 
 
-def list_machine_types(program: str) -> tuple[str, ...]:
-    """Return its types, the preferred one first. Raises OSError or subprocess.TimeoutExpired."""
+def read_machine_types(program: str) -> tuple[str, ...]:
+    """Return the types that its file shows, which saves starting QEMU. Raises OSError."""
+    status = Path(program).stat()
+    if not status.st_size:  # an empty file cannot be mapped
+        return ()
+    return _search_program(program, (status.st_ino, status.st_size, status.st_ctime_ns))
+
+
+@functools.cache
+def _search_program(program: str, _version: tuple[int, ...]) -> tuple[str, ...]:
+    """Agents inherit the result from their fork server. An upgrade of QEMU changes `_version`."""
+    if is_script(program):
+        return ()
     with (
         Path(program).open("rb") as file,
         mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ) as mapping,
         memoryview(mapping) as content,
     ):
-        # This saves starting QEMU with every agent.
-        if not is_script(program) and (types := types_in_program(content)):
-            return types
+        return types_in_program(content)
+
+
+def list_machine_types(program: str) -> tuple[str, ...]:
+    """Return its types, the preferred one first. Raises OSError or subprocess.TimeoutExpired."""
+    if types := read_machine_types(program):
+        return types
     listed = subprocess.run(
         [program, "-machine", "help"], capture_output=True, timeout=_LIST_TIMEOUT_S, check=False
     )

@@ -7,7 +7,7 @@ import pytest
 
 from agent.memory.io.compare_tracker import COMPARE
 from agent.memory.io.dirty_tracker import KERNEL, MAP
-from agent.vm.qemu.io.probe import TRACKER_VARIABLE, probe_linux, probe_support
+from agent.vm.qemu.io.probe import TRACKER_VARIABLE, probe_linux, probe_support, read_machine_types
 from tests.support import refusing_qemu, without_tracing
 from tests.support.needs import needs_kernel_tracking, needs_linux_guest
 
@@ -63,6 +63,23 @@ def test_missing_qemu(monkeypatch, tmp_path):
     monkeypatch.setenv("PATH", str(tmp_path))
 
     assert "qemu-system-x86_64 is not installed" in probe_linux(KERNEL, "x86_64")
+
+
+def test_types_are_read_again_after_qemu_was_replaced(tmp_path):
+    program = tmp_path / "qemu"
+    program.write_bytes(b"pc-i440fx-7.2")
+    assert read_machine_types(str(program)) == ("pc-i440fx-7.2",)
+
+    upgraded = tmp_path / "upgraded"
+    upgraded.write_bytes(b"pc-i440fx-8.2")
+    upgraded.replace(program)
+    assert read_machine_types(str(program)) == ("pc-i440fx-8.2",)
+
+
+def test_empty_program_is_reported(monkeypatch, tmp_path):
+    use_script(monkeypatch, tmp_path, "")
+
+    assert "does not run" in probe_linux(KERNEL)
 
 
 def test_variable_that_names_no_program(monkeypatch):
