@@ -2,7 +2,9 @@
 # Heartbeat, data exchange, readiness, time synchronization and the freeze of file systems.
 # See agent/vm/qemu/integration.py.
 # It starts few processes, as each dirties memory that a migration must send.
-renice -n -20 -p $$
+# Its priority keeps the heartbeat going in a busy guest. The highest would starve the guest's
+# servers just after a migration, when it checks the clock and QEMU has yet to translate all code.
+renice -n -5 -p $$
 echo -1000 >/proc/self/oom_score_adj
 [ -p /run/integration ] || mkfifo /run/integration
 exec 3<>/run/integration
