@@ -2,6 +2,7 @@
 
 import contextlib
 import re
+from collections import deque
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -23,6 +24,15 @@ NO_BACKGROUND_TRAFFIC = (
     "--no-proxy-server",
     "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
 )
+
+LOG_MOUSE = """
+for (const type of ["mousedown", "mouseup", "click"]) {
+  const log = (event) => console.debug(type, event.detail, event.target.textContent.slice(0, 40));
+  addEventListener(type, log, true);
+}
+"""
+INPUT_LINES_MAX = 20
+"""A failed test shows the latest mouse events and sent messages, which tell how far a click got."""
 
 expect.set_options(timeout=TIMEOUT_MS)
 
@@ -166,7 +176,11 @@ def open_console(
     context = browser.new_context(
         viewport={"width": width, "height": 800 if width < 1600 else 1080},
         color_scheme="dark" if dark else "light",
+        # A dialog grows into place. If a button moves between press and release, it gets no click.
+        reduced_motion="reduce",
     )
+    context.add_init_script(LOG_MOUSE)
+    latest_input: deque[str] = deque(maxlen=INPUT_LINES_MAX)
     errors: list[str] = []
     requests: list[str] = []
     try:
@@ -175,6 +189,8 @@ def open_console(
         page = context.new_page()
         page.on("websocket", lambda socket: requests.append(socket.url))
         page.on("pageerror", lambda error: errors.append(str(error)))
+        page.on("websocket", lambda socket: socket.on("framesent", latest_input.append))
+        page.on("console", lambda line: line.type == "debug" and latest_input.append(line.text))
         # This includes requests that the content security policy has blocked.
         page.on("console", lambda line: line.type == "error" and errors.append(line.text))
         page.goto(url)
@@ -182,6 +198,6 @@ def open_console(
         yield Console(page)
     finally:
         context.close()
-        print(*errors, sep="\n")
+        print(*latest_input, *errors, sep="\n")
     assert errors == []
     assert {urlsplit(request).netloc for request in requests} == {urlsplit(url).netloc}
