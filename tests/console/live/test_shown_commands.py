@@ -420,6 +420,8 @@ def test_cluster_is_formed_and_destroyed(browser, tmp_path_factory):
         mirror.everywhere("hvlab fault kill node2")
         expect(ui.page.get_by_role("button", name="Force Cluster Start...").first).to_be_visible()
         ui.menu(cluster, "More Actions", "Force Cluster Start")
+        # The dialog ticks the nodes that are connected, which node1 need not be at this moment.
+        ui.dialog.get_by_role("checkbox", name="node1").set_checked(True)
         ui.dialog.get_by_role("checkbox", name="node2").set_checked(False)
         ui.dialog.get_by_role("checkbox", name="I have checked").click()
         mirror.check("-ForceQuorum", "Force Cluster Start")
