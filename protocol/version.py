@@ -1,6 +1,6 @@
 """The release of hvlab. A test keeps it equal to pyproject.toml."""
 
-VERSION = "0.10.0"
+VERSION = "0.11.0"
 
 UNSTATED_RELEASE = "0.9.0 or earlier"
 """The release of a program or lab that states none."""
