@@ -194,11 +194,10 @@ def _add_lab_options(parser: argparse.ArgumentParser) -> None:
         "--clock", type=Path, metavar="FILE", help="clock file that sets this node's drift"
     )
     parser.add_argument(
-        "--copied",
-        nargs=2,
+        "--lab-folder",
         type=Path,
-        metavar=("ORIGINAL", "COPY"),
-        help="use the folder COPY for a witness that the cluster has in the folder ORIGINAL",
+        metavar="FOLDER",
+        help="the lab's folder, which has its witnesses also after it was copied or moved",
     )
 
 

@@ -3,6 +3,7 @@
 import enum
 import re
 from dataclasses import dataclass
+from pathlib import Path
 from typing import NewType
 
 import xxhash
@@ -92,6 +93,16 @@ def witness_disk(path: str) -> DiskId | None:
         if path.startswith(WITNESS_LUN_PREFIX)
         else None
     )
+
+
+def own_witness_folder(path: Path, lab_folder: Path) -> Path:
+    """Return where a lab has the witness folder `path`.
+
+    The cluster stores the path at which a witness was configured. In a lab that was copied or
+    moved, that is in the folder of the original, `HOME/labs/NAME/witness/`.
+    """
+    is_in_a_lab = path.match("labs/*/witness/*")
+    return lab_folder / "witness" / path.name if is_in_a_lab else path
 
 
 class DiskRole(enum.Enum):

@@ -107,7 +107,7 @@ class Driver:
         vm_switch: VmSwitchConfig | None = None,
         auth: Authenticator = NO_SECRET,
         linux_tracker: str = KERNEL,
-        copied: tuple[Path, Path] | None = None,
+        lab_folder: Path | None = None,
         relay_socket: Path | None = None,
     ) -> None:
         self._state = state
@@ -154,7 +154,7 @@ class Driver:
         self._breakpoints = StepBreakpoints(
             state.path, lambda lost: loop.call_soon(self._feed, lost)
         )
-        self._locator = WitnessLocator(None if disks is None else disks.witnesses, copied)
+        self._locator = WitnessLocator(None if disks is None else disks.witnesses, lab_folder)
         self._witness = WitnessRunner(
             self._feed, loop.call_later, loop.call_soon_threadsafe, self._locator.records
         )

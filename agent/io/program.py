@@ -121,7 +121,7 @@ async def _run_node(
         vm_switch=args.vm_switch,
         auth=auth,
         linux_tracker=args.linux_tracker,
-        copied=args.copied and tuple(args.copied),
+        lab_folder=args.lab_folder,
         relay_socket=args.relay_socket,
     )
     beats, migrations = await driver.listen(

@@ -12,7 +12,6 @@ from pathlib import Path
 
 from agent.storage.vhd.io.files import allocated_ranges
 from lab.common.errors import LabError
-from lab.deploy.launch import Programs
 from lab.deploy.supervisor import start_lab
 from lab.net.fabric.layout import Fabric
 from lab.process.home import Home, LabRecord
@@ -38,8 +37,7 @@ async def start_copy(original: Path, topology: Topology, home: Home, fabric: Fab
         # With this file, the start leaves the topology's ISO files and drives as they are.
         (folder / "topology.yaml").write_text(dump_topology(topology), encoding="utf-8")
 
-    programs = Programs(agent=(*Programs().agent, "--copied", str(original), str(folder)))
-    return await start_lab(topology, home, fabric, programs, on_checked=move_in)
+    return await start_lab(topology, home, fabric, on_checked=move_in)
 
 
 def copy_data(original: Path, target: Path, final: Path) -> None:

@@ -503,6 +503,7 @@ class Launch:
         argv = self._with_secret(argv)
         argv = (*argv, *vm_switch.agent_options(self.layout, node, self.folder))
         argv = (*argv, "--relay-socket", str(self.folder / RELAY_SOCKET))
+        argv = (*argv, "--lab-folder", str(self.folder))
         if (rate := self.topology.nodes[node].clock) is not None:
             argv = (*argv, "--clock", str(create_clock(self.folder, node, rate)))
         started = self._spawn(node, argv)

@@ -7,7 +7,7 @@ from agent.witness.db_copy_record import CopyStore
 from agent.witness.io.folder import WitnessFolder
 from agent.witness.io.folder_db_copy import CopyFolder
 from agent.witness.record import WitnessStore
-from protocol.disks import DiskId, witness_disk
+from protocol.disks import DiskId, own_witness_folder, witness_disk
 from protocol.errors import NotReady
 
 
@@ -24,13 +24,13 @@ class Disks(Protocol):
 class WitnessLocator:
     """Returns the store for a witness path. Called from threads.
 
-    `disks` is None on a node without a SAN, which can use only folders. `copied` has the folder of
-    the lab from which this one was copied, and this lab's: the cluster still names the first.
+    `disks` is None on a node without a SAN, which can use only folders. `lab_folder` is the folder
+    of the node's lab, if `hvlab up` has started it.
     """
 
-    def __init__(self, disks: Disks | None, copied: tuple[Path, Path] | None = None) -> None:
+    def __init__(self, disks: Disks | None, lab_folder: Path | None = None) -> None:
         self._disks = disks
-        self._copied = copied
+        self._lab_folder = lab_folder
 
     def records(self, path: Path) -> WitnessStore:
         disk = witness_disk(str(path))
@@ -41,10 +41,7 @@ class WitnessLocator:
         return CopyFolder(self._folder(path)) if disk is None else self._disk(disk)
 
     def _folder(self, path: Path) -> Path:
-        if self._copied is None:
-            return path
-        original, copy = self._copied
-        return copy / path.relative_to(original) if path.is_relative_to(original) else path
+        return path if self._lab_folder is None else own_witness_folder(path, self._lab_folder)
 
     def _disk(self, disk: DiskId) -> DiskStore:
         if self._disks is None:

@@ -14,6 +14,7 @@ from lab.process.home import LabRecord
 from lab.process.procfs import Process, stat
 from lab.verify.checker.record import Program, Wires, Witness
 from lab.verify.recording.file import ChangeFilter
+from protocol.disks import own_witness_folder
 from protocol.errors import ClusterError
 from protocol.io.clock import boottime
 from protocol.names import VoteConfig
@@ -54,7 +55,7 @@ class ProgramRecorder:
             line = Program(at=at, name=program.name, does=process_state(program.process))
             yield from self._with_missed_exit(program.process, line)
         for path in {votes.witness.path for votes in self.votes.values() if votes.witness}:
-            folder = WitnessFolder(lab.state_dir.joinpath(path))
+            folder = WitnessFolder(own_witness_folder(lab.state_dir / path, lab.state_dir))
             with contextlib.suppress(ClusterError):  # it is on a SAN disk, or unreachable
                 _, record = folder.read()
                 if record is not None:
