@@ -49,6 +49,7 @@ import coordinator.vms.reconfigure
 import coordinator.vms.saving
 import coordinator.vms.transfers  # noqa: F401
 from coordinator.events import RequestId
+from coordinator.groups.holding import is_stopped_with_cluster
 from coordinator.membership.clearing import ClearNode
 from coordinator.membership.installations import SetInstallation
 from coordinator.membership.shutdown import STOPPED_MESSAGE, StartCluster, StopCluster
@@ -67,9 +68,11 @@ from coordinator.txn.writer import Plan, RequestPlan
 from coordinator.validation.reservations import ClearReservation
 from coordinator.validation.runner import CancelValidation, ValidateNodes
 from coordinator.vms.group_operations import MoveGroup, SetGroup, StartGroup, hashable
+from coordinator.vms.lifecycle import StartVm, StopVm
 from coordinator.vms.node_shutdown import StopNodeVms
+from coordinator.vms.power import PauseVm, ResumeVm, ShutDownVm
 from coordinator.vms.roles import AddRole, RemoveRole, SetVmRole
-from coordinator.vms.saving import StopGroup
+from coordinator.vms.saving import SaveVm, StopGroup
 from coordinator.vms.transfers import CancelTransfer, EndTransfer
 from protocol.error_codes import ErrorCode
 from protocol.messages.disk_jobs import CANCELLED
@@ -131,4 +134,14 @@ def check_running(state: CoreState, body: Request) -> Declined | None:
         | CancelValidation
         | StopNodeVms,
     )
-    return None if starts or on_nodes else Declined(ErrorCode.CLUSTER_STOPPED, STOPPED_MESSAGE)
+    if starts or on_nodes or _is_power_request_without_cluster(state, body):
+        return None
+    return Declined(ErrorCode.CLUSTER_STOPPED, STOPPED_MESSAGE)
+
+
+def _is_power_request_without_cluster(state: CoreState, body: Request) -> bool:
+    """A VM that runs while the cluster is stopped can also be saved, stopped and started."""
+    if not isinstance(body, StartVm | StopVm | SaveVm | ShutDownVm | PauseVm | ResumeVm):
+        return False
+    vm = state.cache.vms.get(body.vm)
+    return vm is not None and not is_stopped_with_cluster(state, vm)
