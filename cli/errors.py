@@ -42,6 +42,7 @@ __all__ = [
     "InternalError",
     "Interrupted",
     "NoLinuxImage",
+    "NoRoomToSave",
     "RequestRefused",
     "TlsFailed",
     "Unreachable",
@@ -53,6 +54,12 @@ __all__ = [
 
 class DeletionNotConfirmed(UsageError):
     code = "deletion-not-confirmed"
+
+
+class NoRoomToSave(CliError):
+    """VMs were not stopped, because their saved states may not fit."""
+
+    code = "no-space"
 
 
 class NoLinuxImage(CliError):

@@ -11,6 +11,7 @@ from cli.session import Data, Renderables, Session
 from cli.waiting import get_after_request
 
 PAGE_EVENTS = 1000
+MEMORY_LOST = "memory-lost"
 
 
 class OperationFailed(CliError):
@@ -52,7 +53,7 @@ def loss_error(rows: list[Data]) -> OperationFailed | None:
     """Return the error of an operation that has lost memory, rather than discarded it."""
     if not any(row["memory"] == "lost" for row in rows):
         return None
-    return OperationFailed("memory-lost", " ".join(describe_given_up(rows)))
+    return OperationFailed(MEMORY_LOST, " ".join(describe_given_up(rows)))
 
 
 @dataclass

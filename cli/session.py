@@ -158,6 +158,9 @@ class Session(Protocol):
     async def read_not_applied(self) -> list[str]:
         """Return the changes of its topology that a lab on this machine lacks."""
 
+    def lab_free_bytes(self) -> int | None:
+        """Return the free space under the lab's folder, or None if the lab is elsewhere."""
+
     async def require_linux_image(self) -> None:
         """Build the Linux guest image if the lab is on this machine and there is none yet."""
 

@@ -1,16 +1,21 @@
 """`hvlab cluster start` and `stop`: the cluster service on all nodes."""
 
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
 from cli.command import api_command
 from cli.errors import EXIT_OK
 from cli.results import watch_memory
+from cli.save_room import has_memory, has_mostly_zeros, require_room
 from cli.session import Data, NoWait, Session, examples
 from cli.settled import wait_for_started_nodes
 from cli.waiting import Superseded, wait_for_row
 
+if TYPE_CHECKING:
+    from protocol.api.vms import Vm
+
+OFFLINE_ACTION_SAVE = 1
 STOP_TIMEOUT_S = 1200.0
 """Saving many large guests takes long. This is the default ShutdownTimeoutInMinutes."""
 
@@ -36,7 +41,9 @@ async def stop(session: Session, no_wait: NoWait = False) -> int:
     """Take all groups and disks offline and stop the cluster service on all nodes.
 
     Each VM is saved, shut down or turned off, as its OfflineAction says. The lab keeps running.
+    If the saved states may not fit, nothing is stopped.
     """
+    await require_room(session.api, await _read_vms_to_save(session), session.lab_free_bytes())
     async with watch_memory(session, no_wait) as watch:
         row = await session.api.post("/cluster/stop")
         if not no_wait:
@@ -58,6 +65,16 @@ async def start(
         await wait_for_started_nodes(session, started, "the cluster was started")
     session.show(row, lambda: [f"{_describe(row)}."])
     return EXIT_OK
+
+
+async def _read_vms_to_save(session: Session) -> "list[Vm]":
+    vms = [vm for vm in await session.api.vms() if vm["home"] and has_memory(vm)]
+    not_saved = {
+        resource["group"]
+        for resource in (await session.api.get("/resources") if vms else ())
+        if resource["parameters"].get("OfflineAction", OFFLINE_ACTION_SAVE) != OFFLINE_ACTION_SAVE
+    }
+    return [vm for vm in vms if vm["name"] not in not_saved and not has_mostly_zeros(vm)]
 
 
 def _is_stopped(row: Data) -> bool:

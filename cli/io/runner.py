@@ -132,6 +132,7 @@ class LiveRunner:
             look_every_s=self.poll_interval_s,
             find_traffic=self.find_traffic,
             find_not_applied=self._find_not_applied,
+            find_folder=self.find_folder,
         )
 
     def select_cluster(self, cluster: str) -> None:

@@ -5,6 +5,7 @@ import contextlib
 import copy
 import json
 import os
+import shutil
 import signal
 import sys
 import time
@@ -80,7 +81,9 @@ class LiveSession:
         look_every_s: float = POLL_INTERVAL_S,
         find_traffic: FindTraffic | None = None,
         find_not_applied: Callable[[str], list[str]] | None = None,
+        find_folder: Callable[[str], Path | None] = lambda url: None,
     ) -> None:
+        self._find_folder = find_folder
         self._find_traffic = find_traffic
         self._find_not_applied = find_not_applied
         self.api, self.options, self.out, self.stderr = api, options, out, stderr
@@ -144,6 +147,10 @@ class LiveSession:
 
     async def read_not_applied(self) -> list[str]:
         return [] if self._find_not_applied is None else self._find_not_applied(self.api.url)
+
+    def lab_free_bytes(self) -> int | None:
+        folder = self._find_folder(self.api.url)
+        return None if folder is None else shutil.disk_usage(folder).free
 
     async def require_linux_image(self) -> None:
         from linux_image.io.cache import require_image  # deferred: rarely needed

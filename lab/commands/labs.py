@@ -10,6 +10,7 @@ import os
 import subprocess
 import sys
 from collections.abc import Callable, Sequence
+from functools import partial
 from pathlib import Path
 from subprocess import PIPE
 from typing import TYPE_CHECKING, Annotated, Any
@@ -21,6 +22,7 @@ from cli.docker_commands import NeedsEngine, compose_command, compose_project
 from cli.errors import UsageError
 from cli.io.runner import LiveRunner, prompt_terminal, run
 from cli.io.terminal import Terminal
+from cli.results import MEMORY_LOST, OperationFailed
 from cli.session import Json, examples
 from lab.common.errors import LabError, NoSuchLab, TopologyChanged
 from lab.deploy.applied import not_applied
@@ -370,7 +372,7 @@ def up(
         how_to_keep = "leave out --fresh to resume the lab, as after down --keep"
         _confirm_deletion([home().folder(spec.name)], how_to_keep, as_json=as_json)
     if previous is not None and fresh and is_in_other_namespace(previous):
-        stop_from_inside(previous, keep=True)
+        stop_from_inside(previous, "--keep", "--power-cut")
     was_running = previous is not None and not fresh and previous.is_running()
     if console:
         from lab.console_host.launch import listen, start_console
@@ -476,7 +478,18 @@ def down(
         bool, typer.Option("--all", help="Apply to all labs, including stopped ones.")
     ] = False,
     keep: Annotated[
-        bool, typer.Option("--keep", help="Keep the lab's data, so that hvlab up resumes it.")
+        bool,
+        typer.Option(
+            "--keep", help="Save the running VMs and keep the lab. hvlab up resumes both."
+        ),
+    ] = False,
+    power_cut: Annotated[
+        bool,
+        typer.Option(
+            "--power-cut",
+            help="With --keep: do not save the running VMs. They lose their memory, and what they "
+            "have not written to their disks.",
+        ),
     ] = False,
     yes: Yes = False,
     as_json: Json = False,
@@ -487,8 +500,10 @@ def down(
     """
     if everything and name is not None:
         raise typer.BadParameter("--all and --name are mutually exclusive")
+    if power_cut and not keep:
+        raise typer.BadParameter("--power-cut needs --keep: without that, the lab is deleted")
     from lab.deploy.reaper import disown
-    from lab.deploy.supervisor import stop_lab
+    from lab.deploy.supervisor import save_running_vms, stop_lab
 
     records = home().labs() if everything else (enter_lab(name),)
     if not (keep or yes):
@@ -498,12 +513,17 @@ def down(
     # A process can enter the namespaces of only one rootless lab and cannot leave them, so each is
     # stopped by a child process.
     rootless_labs = [record for record in records if everything and is_in_other_namespace(record)]
+    losses: list[str] = []
     for record in rootless_labs:
         note(f"{record.name}: stopping it from inside its namespaces")
-        stop_from_inside(record, keep=keep)
+        options = ["--keep" if keep else "--yes"] + ["--power-cut"] * power_cut
+        losses += stop_from_inside(record, *options)
 
     async def end() -> None:
         for record in (lab for lab in records if lab not in rootless_labs):
+            if keep and not power_cut:
+                tell = partial(_note_about, note, record.name)
+                losses.extend(await save_running_vms(record, tell, may_refuse=True))
             note(f"{record.name}: stopping {plural(len(record.processes), 'process', 'processes')}")
             await stop_lab(record, keep=keep)
             disown(home(), record.name)
@@ -515,6 +535,8 @@ def down(
     run(end())
     ended = [record.name for record in records]
     cleared = clear_stale_networks() if everything else []
+    if losses:
+        raise OperationFailed(MEMORY_LOST, f"Stopped: {', '.join(ended)}. {' '.join(losses)}")
     if as_json:
         kept = {"kept": ended} if keep else {}
         print_json({"ended": ended, **kept, **({"cleared": cleared} if cleared else {})})
@@ -527,14 +549,26 @@ def down(
     typer.echo(summary)
 
 
-def stop_from_inside(record: LabRecord, *, keep: bool) -> None:
-    """Stop a rootless lab from a child process, which can enter its namespaces."""
-    subprocess.run(
-        [*HVLAB, "down", "--name", record.name, "--json", "--keep" if keep else "--yes"],
-        check=True,
-        stdout=PIPE,
-        env=child_environment(),
-    )
+def _note_about(note: Callable[[str], None], lab: str, message: str) -> None:
+    note(f"{lab}: {message}")
+
+
+def stop_from_inside(record: LabRecord, *options: str) -> list[str]:
+    """Stop a rootless lab from a child process, which can enter its namespaces.
+
+    Return the child's message if the lab was stopped with a loss of memory.
+    """
+    argv = [*HVLAB, "down", "--name", record.name, "--json", *options]
+    done = subprocess.run(argv, check=False, stdout=PIPE, env=child_environment())
+    if done.returncode == 0:
+        return []
+    try:
+        error = json.loads(done.stdout)["error"]
+    except (ValueError, KeyError):
+        raise LabError(f"stopping lab {record.name!r} failed: see the output above") from None
+    if error["code"] != MEMORY_LOST:
+        raise LabError(f"{record.name}: {error['message']}", error["code"])
+    return [error["message"]]
 
 
 def list_labs(as_json: Json = False) -> None:

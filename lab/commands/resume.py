@@ -32,6 +32,7 @@ from lab.deploy.applied import (
 from lab.deploy.capacity import find_overload
 from lab.deploy.cluster_remedies import find_remedy, has_command
 from lab.deploy.fabrics import FABRICS
+from lab.deploy.kept_vms import resume_vms
 from lab.deploy.launch import Launch, Programs, create_drive_files
 from lab.deploy.leaders import leading_api
 from lab.deploy.program_sources import find_changed_sources, has_programs, read_files
@@ -46,6 +47,7 @@ from lab.faults.wires import faults as network_faults
 from lab.net.fabric.layout import COMPOSE
 from lab.process.home import (
     PROVISIONING,
+    RESUME_LIST,
     Home,
     LabRecord,
     already_running,
@@ -67,6 +69,7 @@ from protocol.io.os_errors import in_words
 from protocol.vm_settings.drives import is_windows_path
 
 STORAGE_WAIT_S = 10.0
+LEADER_WAIT_S = 30.0
 BLOCKED_VM_WAIT_S = 45.0
 """After a cold start, VMs wait for their preferred owners, their start delays and each other."""
 
@@ -106,7 +109,8 @@ async def resume(
             topology = topology.with_relay()  # it was started with --relay
         changes = compare(settings_of(stored.with_winrm(topology.winrm)), settings_of(topology))
         applied = read_applied(folder)
-        is_unchanged = is_complete and not changes and applied is None
+        has_saved_vms = (folder / RESUME_LIST).exists()
+        is_unchanged = is_complete and not changes and applied is None and not has_saved_vms
         if record is not None and is_unchanged:
             is_unchanged = not await _has_changed_sources(record, topology)
         refusal = LabRunning if is_complete else TopologyChanged
@@ -183,6 +187,10 @@ async def _recover_and_apply(
         await _finish_provisioning(topology, record, note)
     unsettled: Inconclusive | None = None
     try:
+        if (folder / RESUME_LIST).exists():
+            await _wait_for_recovery(record, blocked_vm_wait_s=0.0)
+            api = api_of(record, timeout_s=LEADER_WAIT_S)
+            await resume_vms(api, folder, lambda message: note(f"{record.name}: {message}"))
         await _wait_for_recovery(record, note)
     except Inconclusive as error:
         unsettled = error  # the changes may be the remedy, so they are tried all the same

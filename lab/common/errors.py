@@ -52,6 +52,10 @@ class TopologyChanged(LabError):
     exit_code = 2
 
 
+class CannotSave(LabError):
+    """A lab was not stopped, because that would lose a VM's memory. The message says why."""
+
+
 class StartFailed(LabError):
     """A process exited or timed out before it was ready.
 

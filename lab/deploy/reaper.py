@@ -7,14 +7,15 @@ owner started it is listed as NAME:keep, and keeps its folder.
 
 import contextlib
 import secrets
+import sys
 from collections.abc import Iterator
 from pathlib import Path
 
 from cli.io.runner import run
 from lab.common.errors import LabError
 from lab.deploy.fabrics import FABRICS
-from lab.deploy.supervisor import stop_lab
-from lab.process.home import Home, find_record, locked
+from lab.deploy.supervisor import save_running_vms, stop_lab
+from lab.process.home import Home, LabRecord, find_record, locked
 from lab.process.interrupts import uninterrupted
 
 KEEP = ":keep"
@@ -38,6 +39,8 @@ class Reaper:
             with contextlib.suppress(LabError):  # one failure must not spare the other labs
                 folder = self._home.folder(lab)
                 if record := find_record(folder):
+                    if keep:
+                        await _save_what_can_be(record)
                     await stop_lab(record, keep=keep)
                 elif folder.exists() and not keep:  # the launcher died after creating the networks
                     for fabric in FABRICS.values():
@@ -46,6 +49,16 @@ class Reaper:
             with self._home.lock():
                 self._home.start_lock(lab).unlink(missing_ok=True)
         self._path.unlink()
+
+
+async def _save_what_can_be(record: LabRecord) -> None:
+    """The lab's owner has ended, so nobody is left to act on a refusal."""
+    try:
+        losses = await save_running_vms(record, lambda _message: None, may_refuse=False)
+    except LabError as error:
+        losses = [f"its running VMs could not be saved, and lose their memory: {error}"]
+    for loss in losses:
+        print(f"{record.name}: {loss}", file=sys.stderr)
 
 
 @contextlib.contextmanager

@@ -43,10 +43,10 @@ class BackoffClock:
         await asyncio.sleep(backoff_s(self.waited_s()))
 
 
-def api_of(record: LabRecord) -> Client:
-    """Return a client that finds the leader, and does not itself wait for one."""
+def api_of(record: LabRecord, timeout_s: float = 0.0) -> Client:
+    """Return a client that finds the leader. By default it does not itself wait for one."""
     urls = ",".join(coordinator.api for coordinator in record.coordinators)
-    return Client(urls or record.api, timeout_s=0)
+    return Client(urls or record.api, timeout_s=timeout_s)
 
 
 async def read_lab_missing(

@@ -104,11 +104,34 @@ async def start_lab(
 async def stop_lab(
     record: LabRecord, *, timeout_s: float = STOP_TIMEOUT_S, keep: bool = False
 ) -> None:
-    """Stop every process of the lab and, unless `keep` is set, remove its directory."""
+    """Stop every process of the lab and, unless `keep` is set, remove its directory.
+
+    For its guests this is a power cut, so a lab that is kept needs `save_running_vms` first.
+    """
     with contextlib.ExitStack() as locks:
         if not keep:
             await _exclude_restarts(record, locks)
         await _stop_lab(record, timeout_s, keep=keep)
+
+
+async def save_running_vms(
+    record: LabRecord, note: Callable[[str], None], *, may_refuse: bool
+) -> list[str]:
+    """Save the VMs of a lab that is to be stopped and kept. Return a line for each that was not.
+
+    With `may_refuse`, raises an error and leaves the lab running, rather than cut a VM's power.
+    """
+    dead = {program.name for program in record.exited()}
+    if not record.api or record.fabric == COMPOSE or {node.name for node in record.nodes} <= dead:
+        return []
+    from lab.deploy import kept_vms, settling  # deferred: slow to import
+
+    api = settling.api_of(record, timeout_s=STOP_TIMEOUT_S)
+    if may_refuse:
+        await kept_vms.require_savable(api, record.state_dir, dead)
+    return await kept_vms.save_vms(
+        api, record.state_dir, note, dead_nodes=dead, may_refuse=may_refuse
+    )
 
 
 async def _exclude_restarts(record: LabRecord, locks: contextlib.ExitStack) -> None:

@@ -5,6 +5,7 @@ HOME/labs/NAME/lab.json        its processes, with the pid and start time of eac
                topology.yaml   the topology that its programs run with
                applied.json    what its cluster has, while that lacks changes of the topology
                held-back       the changes that the last `up` has refused, if any
+               resume.json     the VMs that were saved when it stopped, and resume with it
                logs/NAME.log   each process's output
                coordinator/    (or c1/, c2/, ...) and nodes/NODE/: the processes' state folders
                clocks/, witness/   clock rates and the quorum witness, if any
@@ -57,6 +58,7 @@ FORMAT = 1
 RELAY_SOCKET = "relay.sock"
 PROVISIONING = "provisioning"
 FAULT_LIST = "faults.json"
+RESUME_LIST = "resume.json"
 WINRM_HOST, WINRM_USER = "127.0.0.1", "Administrator"
 NEVER_STARTED = 2**62
 """A start time that no process has, and after which none has started."""
@@ -313,8 +315,7 @@ class LabRecord:
             raise LabOfOtherRelease(
                 f"lab {self.name!r} runs hvlab {self.release or UNSTATED_RELEASE}, but this is "
                 f"hvlab {VERSION}: stop it with {advise('down --keep --name', self.name)}, and "
-                f"start it with {advise('up --name', self.name)}. To keep its VMs' memory, run "
-                f"{advise('cluster stop --name', self.name)} first"
+                f"start it with {advise('up --name', self.name)}"
             )
 
     def public(self) -> dict[str, Any]:

@@ -30,6 +30,8 @@ def operation(api, route, *rows, answer=None):
         answer = {"node": rows[0]["name"]}
     elif route.startswith("/groups/") and route.endswith("/move"):
         answer = {**rows[0], "node": rows[-1]["owner"]}
+    elif route == "/cluster/stop":
+        api.respond("GET /vms", (200, []))
     api.accept(f"POST {route}", answer or rows[0])
     api.respond(f"GET {route.rpartition('/')[0]}", *((200, row) for row in rows))
 

@@ -14,6 +14,7 @@ def cluster(state, node_state):
 
 
 def test_cluster_stop_waits_until_it_is_stopped(api):
+    api.respond("GET /vms", (200, []))
     api.accept("POST /cluster/stop", cluster("Stopping", "Up"))
     api.respond("GET /cluster", (200, cluster("Stopping", "Up")), (200, cluster("Stopped", "Down")))
 

@@ -1,0 +1,304 @@
+"""Saves the running VMs of a lab that stops, and resumes them when it starts again.
+
+The lab's folder lists them in `resume.json`. The list is written before the first save, so that the
+next start also repairs a stop that was interrupted. Only requests that an operator could make are
+used, which is why this works on a running lab of an earlier release too.
+"""
+
+import asyncio
+import contextlib
+import json
+import shutil
+from collections.abc import Callable, Collection, Iterator, Sequence
+from dataclasses import asdict, dataclass, replace
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from cli.errors import CliError, NoRoomToSave, RequestRefused
+from cli.io.client import Client
+from cli.paths import path
+from cli.save_room import has_memory, has_mostly_zeros, require_room
+from lab.common.errors import CannotSave, LabError
+from lab.common.polling import Poll
+from lab.process.home import RESUME_LIST
+from protocol.advice import advise
+from protocol.error_codes import ErrorCode
+from protocol.io.atomic_file import replace_file
+from protocol.io.os_errors import in_words
+from protocol.json_text import parse_json
+
+if TYPE_CHECKING:
+    from protocol.api.vms import Vm
+
+Note = Callable[[str], None]
+
+FORMAT = 1
+BUSY_TIMEOUT_S = 30.0
+"""How long a VM gets to finish its start, its migration or another operation."""
+
+SAVE_TIMEOUT_S = 1200.0
+SHUTDOWN_TIMEOUT_S = 60
+RESUME_TIMEOUT_S = 1200.0
+OR_POWER_CUT = ". To give up their memory and their unwritten data, add --power-cut"
+
+PASSING_REFUSALS = (
+    ErrorCode.VM_BUSY,
+    ErrorCode.VM_PENDING,
+    ErrorCode.DISK_PENDING,
+    ErrorCode.VOLUME_OFFLINE,
+)
+
+
+@dataclass(frozen=True, slots=True)
+class KeptVm:
+    """A VM that ran when its lab stopped, with what a save and a start would change."""
+
+    guid: str
+    is_paused: bool
+    is_persistent: bool
+    """False if its group's PersistentState is 0."""
+
+    loss: str = ""
+    """What became of the VM, if it could not be saved."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Guest:
+    cluster: Client
+    row: "Vm"
+
+    @property
+    def name(self) -> str:
+        return self.row["name"]
+
+    async def post(self, action: str, **body: int) -> None:
+        """Make a request, and repeat it while it is refused for a state that passes."""
+        where = path("vms", self.name, action)
+        async for _ in Poll(BUSY_TIMEOUT_S):
+            try:
+                await self.cluster.post(where, body or None)
+            except RequestRefused as refusal:
+                if refusal.code not in PASSING_REFUSALS:
+                    raise
+            else:
+                return
+        await self.cluster.post(where, body or None)
+
+    async def wait(self, has_ended: Callable[["Vm"], bool], timeout_s: float) -> "Vm":
+        """Return the VM's row once `has_ended`, or as it is after the timeout."""
+        async for _ in Poll(timeout_s):
+            row = await self.cluster.vm(self.name)
+            if has_ended(row):
+                break
+        return row
+
+
+def read_kept(folder: Path) -> dict[str, KeptVm]:
+    try:
+        data = parse_json((folder / RESUME_LIST).read_text(encoding="utf-8"))
+        if data["format"] != FORMAT:
+            raise ValueError("unsupported format version")
+        return {fields["guid"]: KeptVm(**fields) for fields in data["vms"]}
+    except FileNotFoundError:
+        return {}
+    except (OSError, ValueError, KeyError, TypeError) as exc:
+        raise LabError(
+            f"cannot read {folder / RESUME_LIST} ({in_words(exc)}): remove it, and resume the "
+            "saved VMs with hvlab vm start"
+        ) from exc
+
+
+def _write_kept(folder: Path, kept: Collection[KeptVm]) -> None:
+    if kept:
+        data = {"format": FORMAT, "vms": [asdict(vm) for vm in kept]}
+        replace_file(folder / RESUME_LIST, json.dumps(data, indent=1))
+    else:
+        (folder / RESUME_LIST).unlink(missing_ok=True)
+
+
+async def _read_guests(api: Client) -> list[_Guest]:
+    clusters = [api.for_cluster(row["name"]) for row in await api.get("/clusters")]
+    return [_Guest(cluster, row) for cluster in clusters for row in await cluster.vms()]
+
+
+async def _read_running(api: Client, dead_nodes: Collection[str]) -> list[_Guest]:
+    guests = await _read_guests(api)
+    return [each for each in guests if has_memory(each.row) and each.row["node"] not in dead_nodes]
+
+
+def _obstacle(vm: "Vm") -> str:
+    """Return why the VM cannot be saved now, or "" if it can."""
+    if vm["attempt"] is not None:
+        return "is migrating"
+    if vm["power_state"] == "Running" or (vm["power_state"] == "Paused" and vm["paused"]):
+        return ""
+    return f"is {vm['power_state']}"
+
+
+async def require_savable(api: Client, folder: Path, dead_nodes: Collection[str]) -> None:
+    """Raise an error if a running VM cannot be saved. This changes nothing."""
+    try:
+        async for _ in Poll(BUSY_TIMEOUT_S):
+            running = await _read_running(api, dead_nodes)
+            blocked = [each for each in running if _obstacle(each.row)]
+            # Only an operator brings back a node, a quorum or a disk.
+            if not blocked or any(each.row["power_state"] == "Unknown" for each in blocked):
+                break
+    except CliError as error:
+        raise CannotSave(
+            f"nothing was stopped, because the cluster cannot be asked to save its VMs "
+            f"({str(error).rstrip('.')}). Bring it back with hvlab fault heal --all or "
+            f"{advise('up --name', folder.name)}{OR_POWER_CUT}"
+        ) from error
+    if blocked:
+        states = ", ".join(f"{each.name} {_obstacle(each.row)}" for each in blocked)
+        raise CannotSave(
+            f"nothing was stopped, because not every VM can be saved now: {states}. Wait for that "
+            f"to end, or end the lab's faults with hvlab fault heal --all{OR_POWER_CUT}"
+        )
+    await _require_room(folder, [each for each in running if not has_mostly_zeros(each.row)])
+
+
+async def _require_room(folder: Path, guests: Sequence[_Guest]) -> None:
+    free_bytes = shutil.disk_usage(folder).free
+    for cluster in dict.fromkeys(each.cluster for each in guests):
+        vms = [each.row for each in guests if each.cluster is cluster]
+        await require_room(cluster, vms, free_bytes, OR_POWER_CUT)
+
+
+async def save_vms(
+    api: Client,
+    folder: Path,
+    note: Note,
+    *,
+    dead_nodes: Collection[str] = (),
+    may_refuse: bool = False,
+) -> list[str]:
+    """Save every running VM, and shut down those that cannot be saved. Return a line for each.
+
+    With `may_refuse`, a lack of room or a guest that cannot be shut down either is an error, and
+    the VMs that were saved run again. Raises CliError if the cluster does not answer.
+    """
+    kept = read_kept(folder)
+    tried: set[str] = set()
+    all_losses: list[str] = []
+    # The memory that the saves free can let a waiting VM start.
+    while guests := [
+        each for each in await _read_running(api, dead_nodes) if each.row["guid"] not in tried
+    ]:
+        tried.update(each.row["guid"] for each in guests)
+        for guest in guests:
+            if guest.row["wish"] == "on":
+                kept[guest.row["guid"]] = await _describe(guest)
+        _write_kept(folder, kept.values())
+        note(f"saving {', '.join(each.name for each in guests)}")
+        reasons = await asyncio.gather(*map(_save, guests))
+        unsaved = [(each, reason) for each, reason in zip(guests, reasons, strict=True) if reason]
+        try:
+            if may_refuse:
+                await _require_room(folder, [each for each, _ in unsaved])
+            losses = await asyncio.gather(
+                *(_shut_down(each, reason, may_refuse) for each, reason in unsaved)
+            )
+        except (NoRoomToSave, CannotSave):
+            await resume_vms(api, folder, note)
+            raise
+        for (guest, _), loss in zip(unsaved, losses, strict=True):
+            if (guid := guest.row["guid"]) in kept:
+                kept[guid] = replace(kept[guid], loss=loss)
+        _write_kept(folder, kept.values())
+        all_losses += losses
+    return all_losses
+
+
+async def _describe(guest: _Guest) -> KeptVm:
+    is_persistent = True
+    if guest.row["clustered"]:
+        group = await guest.cluster.get(path("groups", guest.name))
+        is_persistent = bool(group["settings"]["PersistentState"])
+    return KeptVm(guest.row["guid"], guest.row["paused"], is_persistent)
+
+
+async def _save(guest: _Guest) -> str:
+    """Return why the VM was not saved, or "" if it has no memory any more."""
+    if guest.row["wish"] != "on":  # somebody is stopping it already
+        row = await guest.wait(lambda now: not has_memory(now), SAVE_TIMEOUT_S)
+        return "it is still stopping" if has_memory(row) else ""
+    try:
+        await guest.post("save")
+    except RequestRefused as refusal:
+        is_off = not has_memory(await guest.cluster.vm(guest.name))
+        return "" if is_off else str(refusal).rstrip(".")
+    # A failed save sets the desired state to on again.
+    row = await guest.wait(lambda now: not has_memory(now) or now["wish"] == "on", SAVE_TIMEOUT_S)
+    return "" if row["power_state"] == "Saved" else "the save failed: see hvlab events"
+
+
+async def _shut_down(guest: _Guest, reason: str, may_refuse: bool) -> str:
+    """Have a guest that was not saved write its data to its disks. Return what became of it."""
+    not_saved = f"{guest.name} could not be saved ({reason})"
+    try:
+        if guest.row["paused"]:
+            await guest.post("resume")
+        await guest.post("shut-down", timeout_s=SHUTDOWN_TIMEOUT_S)
+    except RequestRefused as refusal:
+        problem = str(refusal).rstrip(".")
+        if may_refuse:
+            raise CannotSave(
+                f"the lab keeps running, because {not_saved} or shut down ({problem}). Correct "
+                f"that{OR_POWER_CUT}"
+            ) from refusal
+    else:
+        row = await guest.wait(lambda now: not has_memory(now), 2 * SHUTDOWN_TIMEOUT_S)
+        problem = "it did not stop" if has_memory(row) else row["shutdown_failure"]
+    if problem:
+        return f"{not_saved} or shut down ({problem}): its memory and its unwritten data are lost."
+    return f"{not_saved}, and was shut down: its disks are complete, but its memory is lost."
+
+
+async def resume_vms(api: Client, folder: Path, note: Note) -> None:
+    """Start the VMs that `save_vms` has stopped. One that cannot start is named, and stays saved.
+
+    The cluster should have settled, so that each VM returns to its own node.
+    """
+    if not (kept := read_kept(folder)):
+        return
+    guests = [each for each in await _read_guests(api) if each.row["guid"] in kept]
+    await asyncio.gather(*(_resume(each, kept[each.row["guid"]], note) for each in guests))
+    _write_kept(folder, ())
+
+
+async def _resume(guest: _Guest, kept: KeptVm, note: Note) -> None:
+    if kept.loss:
+        note(kept.loss)
+    row = await guest.wait(lambda now: now["state"] != "OfflinePending", SAVE_TIMEOUT_S)
+    # Its saved state may have been discarded since, or the database replaced by a backup.
+    if not (row["wish"] == "on" or row["saved"] or kept.loss):
+        return
+    try:
+        with _unless_already(ErrorCode.VM_ON):  # by its start action, or for a VM that needs it
+            await guest.post("start")
+        row = await guest.wait(_has_started_or_waits, RESUME_TIMEOUT_S)
+        if kept.is_paused and row["state"] == "Online":
+            with _unless_already(ErrorCode.VM_PAUSED):
+                await guest.post("pause")
+            await guest.wait(lambda now: now["power_state"] != "Pausing", BUSY_TIMEOUT_S)
+        if not kept.is_persistent:
+            settings = {"settings": {"PersistentState": 0}}
+            await guest.cluster.patch(path("groups", guest.name), settings)
+    except RequestRefused as refusal:
+        again = advise("vm start", guest.name)
+        note(f"warning: {guest.name} was not resumed. {refusal} Then run {again}.")
+
+
+def _has_started_or_waits(vm: "Vm") -> bool:
+    return vm["state"] != "OnlinePending" or bool(vm["reason"])
+
+
+@contextlib.contextmanager
+def _unless_already(code: ErrorCode) -> Iterator[None]:
+    try:
+        yield
+    except RequestRefused as refusal:
+        if refusal.code != code:
+            raise
