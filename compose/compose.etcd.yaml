@@ -15,10 +15,8 @@ x-program: &program
   <<: *hvlab
   user: root
   cap_add: [NET_ADMIN, NET_RAW, SETGID, SETUID, KILL]
-  sysctls:
-    net.ipv4.tcp_rmem: 4096 131072 33554432
-    net.ipv4.tcp_wmem: 4096 16384 33554432
   pid: service:lab_folder
+  stop_grace_period: 20m
   pull_policy: never
 
 # A node is healthy once the VMs that should run do.
@@ -34,6 +32,9 @@ x-node: &node
     c1: {condition: service_healthy}
     c2: {condition: service_healthy}
     c3: {condition: service_healthy}
+  sysctls:
+    net.ipv4.tcp_rmem: 4096 131072 33554432
+    net.ipv4.tcp_wmem: 4096 16384 33554432
 
 services:
   # Runs quorum and failover, and serves the API.
@@ -64,6 +65,10 @@ services:
       HVLAB_API: http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.2:8480,http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.3:8480,http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.4:8480
       HVLAB_COMPOSE_PROJECT: ${COMPOSE_PROJECT_NAME:-hvlab}
     ports: ['127.0.0.1:${HVLAB_PORT:-8480}:8480']
+    sysctls:
+      net.ipv4.ip_default_ttl: 1
+      net.ipv4.tcp_rmem: 4096 131072 33554432
+      net.ipv4.tcp_wmem: 4096 16384 33554432
 
   c2:
     <<: *program
@@ -92,6 +97,10 @@ services:
       HVLAB_API: http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.2:8480,http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.3:8480,http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.4:8480
       HVLAB_COMPOSE_PROJECT: ${COMPOSE_PROJECT_NAME:-hvlab}
     ports: ['127.0.0.1:${HVLAB_PORT_2:-8481}:8480']
+    sysctls:
+      net.ipv4.ip_default_ttl: 1
+      net.ipv4.tcp_rmem: 4096 131072 33554432
+      net.ipv4.tcp_wmem: 4096 16384 33554432
 
   c3:
     <<: *program
@@ -120,6 +129,10 @@ services:
       HVLAB_API: http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.2:8480,http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.3:8480,http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.4:8480
       HVLAB_COMPOSE_PROJECT: ${COMPOSE_PROJECT_NAME:-hvlab}
     ports: ['127.0.0.1:${HVLAB_PORT_3:-8482}:8480']
+    sysctls:
+      net.ipv4.ip_default_ttl: 1
+      net.ipv4.tcp_rmem: 4096 131072 33554432
+      net.ipv4.tcp_wmem: 4096 16384 33554432
 
   node1:
     <<: *node
@@ -333,6 +346,7 @@ services:
       HVLAB_COMPOSE_PROJECT: ${COMPOSE_PROJECT_NAME:-hvlab}
       HVLAB_TOKEN: ${HVLAB_TOKEN:-}
       HVLAB_TOKEN_FILE: /var/lib/hvlab/secret/api-token
+      HVLAB_FILE_FORMAT: '2'
       HVLAB_VM_SWITCH: /var/lib/hvlab/vm-switch
       HVLAB_LAB_FOLDER: /var/lib/hvlab/lab-folder
     ports: ['127.0.0.1:${HVLAB_CONSOLE_PORT:-8490}:8490']
@@ -353,6 +367,7 @@ services:
     command: [lab.containers.vm_proxy]
     networks: {management: {}, lab.operators: {}}
     ports: ['127.0.0.1:${HVLAB_WEB01_HTTP_PORT:-}:80']
+    sysctls: {net.ipv4.ip_default_ttl: 1}
     volumes:
     - lab_folder:/var/lib/hvlab/lab-folder
     - cluster_secret:/var/lib/hvlab/secret:ro
@@ -371,20 +386,59 @@ services:
       start_period: 300s
     pull_policy: never
 
-  # Fails `up --wait` if a change of the topology was not applied.
-  lab_check:
+  # Stops first, and saves the running VMs. They resume at the next start.
+  lab_saver:
     <<: *hvlab
-    command: [lab.containers.topology_check]
-    network_mode: none
-    volumes: ['lab_folder:/var/lib/hvlab/lab-folder']
-    pid: service:lab_folder
-    depends_on: {console: {condition: service_started}}
+    command: [lab.containers.saver_service]
+    networks: {lab.operators: {}}
+    volumes:
+    - lab_folder:/var/lib/hvlab/lab-folder
+    - cluster_secret:/var/lib/hvlab/secret:ro
+    environment:
+      HVLAB_API: http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.2:8480,http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.3:8480,http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.4:8480
+      HVLAB_TOKEN: ${HVLAB_TOKEN:-}
+      HVLAB_TOKEN_FILE: /var/lib/hvlab/secret/api-token
+    depends_on:
+      c1: {condition: service_started}
+      c2: {condition: service_started}
+      c3: {condition: service_started}
+      node1: {condition: service_started}
+      node2: {condition: service_started}
+      node3: {condition: service_started}
+      console: {condition: service_started}
+    stop_grace_period: 20m
     healthcheck:
       test: [CMD, /bin/sh, -c, test -e /dev/shm/hvlab-ready]
       interval: 3s
       timeout: 30s
       retries: 5
       start_period: 300s
+    pid: service:lab_folder
+    pull_policy: never
+
+  # Runs at each `up`, and fails if a change of the topology was not applied.
+  lab_check:
+    <<: *hvlab
+    command: [lab.containers.topology_check]
+    networks: {lab.operators: {}}
+    volumes:
+    - lab_folder:/var/lib/hvlab/lab-folder
+    - cluster_secret:/var/lib/hvlab/secret:ro
+    environment:
+      HVLAB_API: http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.2:8480,http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.3:8480,http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.4:8480
+      HVLAB_COMPOSE_PROJECT: ${COMPOSE_PROJECT_NAME:-hvlab}
+      HVLAB_TOKEN: ${HVLAB_TOKEN:-}
+      HVLAB_TOKEN_FILE: /var/lib/hvlab/secret/api-token
+    pid: service:lab_folder
+    depends_on: {console: {condition: service_started}}
+    pull_policy: never
+
+  # Starts nothing. It makes `up --wait` wait for the result of lab_check.
+  lab_checked:
+    <<: *hvlab
+    deploy: {replicas: 0}
+    network_mode: none
+    depends_on: {lab_check: {condition: service_completed_successfully}}
     pull_policy: never
 
   # Starts nothing. It keeps the base image, so that builds need no registry.
@@ -434,6 +488,7 @@ services:
             memory: 256MiB
             node: node2
             workload: hotspot:rate=8MB/s,set=32MiB
+    stop_grace_period: 20m
     build:
       context: ..
       dockerfile: compose/Dockerfile

@@ -17,6 +17,7 @@ services:
     ports:
     - 127.0.0.1:${HVLAB_PROMETHEUS_PORT:-9090}:9090
     - 127.0.0.1:${HVLAB_GRAFANA_PORT:-3000}:3000
+    sysctls: {net.ipv4.ip_default_ttl: 1}  # no answer leaves the host
     environment:
       HVLAB_TOKEN: ${HVLAB_TOKEN:-}
       HVLAB_TOKEN_FILE: /var/lib/hvlab/secret/api-token

@@ -156,6 +156,12 @@ def build_parser() -> argparse.ArgumentParser:
         help="state folder of a node, which must not contain a witness; may be repeated",
     )
     add(
+        "--not-applied-marker",
+        type=Path,
+        metavar="FILE",
+        help="while this file exists, tell clients that the lab lacks changes of its topology",
+    )
+    add(
         "--etcd-compaction-s",
         type=float,
         default=0.0,
@@ -280,6 +286,7 @@ def parse_settings(options: argparse.Namespace) -> Settings:
             etcd_password_file=options.etcd_password_file,
         ),
         waits_for_etcd=options.wait_for_etcd,
+        not_applied_marker=options.not_applied_marker,
         networks=tuple(options.network),
         timing=Timing(
             options.delay_s,

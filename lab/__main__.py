@@ -10,6 +10,7 @@ from lab.commands.forwarding import (
     needs_default_lab,
     no_api_remedy,
     not_applied_at,
+    report_not_applied,
     run_in_console,
 )
 from lab.commands.labs import find_api, find_folder, find_traffic, lab_names
@@ -22,6 +23,7 @@ def main() -> None:
     container = console_at(os.environ.get("HVLAB_API", "")) if needs_default_lab(args) else None
     if container and not is_for_named_client(container, args):
         sys.exit(run_in_console(container, args))
+    report_not_applied()
     live = runner.LiveRunner(
         find_api,
         find_folder=find_folder,

@@ -28,7 +28,7 @@ from coordinator.core import CoordinatorCore
 from coordinator.history.io.log_rotator import rotating
 from coordinator.io.api.auth import Authenticator
 from coordinator.io.api.request_journal import RequestJournal
-from coordinator.io.api.server import ETCD, application, unavailable_application
+from coordinator.io.api.server import ETCD, application, report_not_applied, unavailable_application
 from coordinator.io.api.tls_listener import TlsListener
 from coordinator.leadership.io.role import RoleSwitch
 from coordinator.multicluster.io.cluster_host import ClusterHost
@@ -90,6 +90,9 @@ class Settings:
 
     node_folders: tuple[str, ...] = ()
 
+    not_applied_marker: Path | None = None
+    """A file that exists while the lab lacks changes of its topology."""
+
     tokens: Tokens
     """Without any, the API admits only the user who runs the coordinator."""
 
@@ -143,6 +146,8 @@ async def run(settings: Settings) -> None:
             partial(_rejected, failures),
             journal=stack.enter_context(contextlib.closing(RequestJournal())),
         )
+        if settings.not_applied_marker is not None:
+            report_not_applied(app, settings.not_applied_marker)
         close, api = await serve_http(app, *settings.api, settings.api_tls, on_api_failure)
         stack.push_async_callback(close)
         if settings.ready_fd is not None:

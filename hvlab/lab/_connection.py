@@ -69,6 +69,12 @@ class Connection:
     def connect(self) -> Mapping[str, Any]:
         """Reach the running cluster at `url`, and return its status. Blocks."""
         status: Mapping[str, Any] = self.owner.ask("status", *self.selector)
+        if problems := status.get("not_applied"):
+            raise Refused(
+                "the lab runs without these changes of its topology, so a test would examine "
+                "another cluster than the file describes:" + "".join(f"\n  {p}" for p in problems),
+                "topology-changed",
+            )
         self.name = status["cluster"] or ""
         self._open(tuple(url.strip() for url in self.url.split(",")))
         return status

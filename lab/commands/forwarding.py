@@ -12,12 +12,18 @@ import os
 import shutil
 import signal
 import subprocess
+import sys
 import time
 from collections.abc import Sequence
 
 from lab.commands.labs import compose_lab_at, find_not_applied, lab_at
+from lab.deploy.shared_folder import NOT_APPLIED_MARKER, shared_lab
 from lab.process.interrupts import TERMINATION_SIGNALS
+from protocol.client.io.http import ON_NOT_APPLIED
 
+NOT_APPLIED_WARNING = (
+    "warning: the lab runs without some changes of its topology: hvlab status lists them"
+)
 COMMANDS = (["fault"], ["client"], ["logs"], ["token"], ["network", "probe"])
 LOCAL_OPTIONS = frozenset({"--name", "--help", "-h", "--list"})
 CONSOLE_TIMEOUT_S = 10.0
@@ -61,6 +67,18 @@ def no_api_remedy(api: str) -> str:
     if not (lab_at(api) or compose_lab_at(api) or console_at(api)):
         return ""
     return "if the coordinator was killed or paused, bring it back with hvlab fault heal --all"
+
+
+def report_not_applied() -> None:
+    """Have this command say so, once, if its Compose lab runs without changes of its topology."""
+
+    @functools.cache
+    def warn() -> None:
+        print(NOT_APPLIED_WARNING, file=sys.stderr)
+
+    ON_NOT_APPLIED.set(warn)
+    if (lab := shared_lab()) is not None and (lab.state_dir / NOT_APPLIED_MARKER).exists():
+        warn()
 
 
 def not_applied_at(api: str) -> list[str]:

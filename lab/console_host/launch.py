@@ -12,6 +12,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from urllib.parse import urlencode
 
+from cli.docker_commands import compose_project
 from console.model.access import Tokens, derive
 from lab.common.errors import LabError
 from lab.deploy.console_record import running_console, write_console
@@ -29,7 +30,7 @@ def listen(address: str = LOOPBACK, port: int | None = None) -> socket.socket:
     """Return a listening socket. Without `port`, use DEFAULT_PORT or, if that is taken, any."""
     family = socket.AF_INET6 if ":" in address else socket.AF_INET
     try:
-        return socket.create_server(
+        listener = socket.create_server(
             (address, DEFAULT_PORT if port is None else port), family=family
         )
     except OSError as exc:
@@ -42,6 +43,10 @@ def listen(address: str = LOOPBACK, port: int | None = None) -> socket.socket:
             f"the console cannot listen on {address}, port {port or DEFAULT_PORT} ({reason}): "
             f"{remedy}"
         ) from exc
+    if compose_project(os.environ):
+        # As `HOST_ONLY` of the other containers. Scripts in this one still reach the network.
+        listener.setsockopt(socket.IPPROTO_IP, socket.IP_TTL, 1)
+    return listener
 
 
 def base_url(listener: socket.socket) -> str:

@@ -11,5 +11,6 @@ In the lab of `docker compose up`, `console_service` and `bootstrap` form the cl
 `lab.deploy.shared_folder` explains how faults get in. `readiness` decides when `up --wait` returns,
 and `topology_check` whether it fails. `vm_proxy` lets other containers reach a VM. `demo` is
 `make compose-demo`; `make compose-test` is in tests/compose/.
+`saver_service` and `stop_order` save the VMs when the lab stops.
 `folder_owner` is the entry point of compose/run.yaml, which runs a single command.
 """

@@ -15,7 +15,7 @@ from lab.common.errors import LabError
 from lab.common.polling import Poll, until
 from lab.containers.edited_topology import WANTED, hold_back
 from lab.containers.old_volumes import describe_old_volumes, find_old_volumes
-from lab.deploy.applied import Applied, read_applied, replace_topology, write_applied
+from lab.deploy.applied import Applied, not_applied, read_applied, replace_topology, write_applied
 from lab.deploy.applying import Applier
 from lab.deploy.cluster_remedies import find_remedy
 from lab.deploy.form_vms import Journal
@@ -23,7 +23,7 @@ from lab.deploy.program_sources import find_changed_sources
 from lab.deploy.provisioning import Note, Provisioner, has_cluster
 from lab.deploy.san import lun_ids
 from lab.deploy.settling import read_lab_missing, until_settled
-from lab.deploy.shared_folder import HOST_VOLUMES
+from lab.deploy.shared_folder import HOST_VOLUMES, NOT_APPLIED_MARKER
 from lab.net.compose.addressing import STATE
 from lab.topology.changes import Kind, compare, settings_of
 from lab.topology.topology import Topology, load_topology
@@ -106,6 +106,22 @@ async def form_once(
         provisioner = await _compare_held_back(provisioner, folder)
     applied = read_applied(folder) or Applied(settings_of(provisioner.topology))
     await _apply_changes(provisioner, applied, folder)
+
+
+async def apply_changed_sources(url: str, topology: Topology, note: Note, folder: Path) -> None:
+    """Apply the edits of the VMs' files and images to a lab that has kept running."""
+    applied = read_applied(folder)
+    if applied is not None or await _has_changed_sources(url, topology):
+        provisioner = _provisioner(Client(url, timeout_s=API_TIMEOUT_S), topology, note, set())
+        await _apply_changes(provisioner, applied or Applied(settings_of(topology)), folder)
+        publish_not_applied(folder)
+
+
+def publish_not_applied(folder: Path) -> None:
+    if not_applied(folder):
+        (folder / NOT_APPLIED_MARKER).touch()
+    else:
+        (folder / NOT_APPLIED_MARKER).unlink(missing_ok=True)
 
 
 def _project() -> str:

@@ -15,23 +15,29 @@ import yaml
 from cli.docker_commands import FOLDER_VARIABLE, HTTP_PORT, PROJECT_VARIABLE, PUBLISHED_VARIABLE
 from cli.io.compose_addresses import port_variable
 from lab.common.errors import LabError
-from lab.containers import guests, readiness
+from lab.containers import guests, readiness, stop_order
 from lab.containers.compose_file import (
     API,
     CONSOLE,
+    FILE_FORMAT,
+    FILE_FORMAT_VARIABLE,
+    HOST_ONLY,
     IMAGE,
     READ_ONLY_TOKEN_FILE,
+    SAVER_SERVICE,
     SECRET_FOLDER,
     SECRET_VOLUME,
     TOKEN_ENVIRONMENT,
     WITNESS,
     WITNESS_VOLUME,
+    add_link_privileges,
+    api_urls,
     document,
     health_check_of,
-    link_privileges,
     plain_document,
     port_check,
     program_service,
+    saver_service,
     set_dynamic_ranges,
     unprivileged_service,
     witness_folder,
@@ -78,6 +84,9 @@ PROXIES_MAX = 8
 
 CHECK_SERVICE = "lab_check"
 CHECK_MODULE = "lab.containers.topology_check"
+CHECKED_SERVICE = "lab_checked"
+"""Has no container. `up --wait` lets a container exit only if a service depends on its success."""
+
 FOLDER_MODULE = "lab.containers.folder_service"
 SUPERVISOR_MODULE = "lab.containers.supervisor"
 
@@ -103,23 +112,19 @@ def complete_document(
     It adds a service that forms the cluster and runs the console and the VM switch, supervisors
     for faults, and variables for the subnets.
 
-    With `has_vm_proxies`, it is a user's lab, which also gets a check of its edited topology. With
-    `build_context`, the path of a checkout, Compose also builds the image.
+    With `has_vm_proxies`, it is a user's lab, which also saves its VMs when it stops, and checks
+    its edited topology. With `build_context`, the path of a checkout, Compose builds the image.
     """
     layout = _complete_layout(topology)
     spec = document(topology, layout=layout)
     services = spec["services"]
     if CONSOLE in services:
         raise LabError(f"{topology.name} has a host named {CONSOLE}, like the console: rename it")
-    urls = {
-        coordinator: f"http://{at}:{layout.ports.api}"
-        for coordinator, at in layout.api_addresses.items()
-    }
     environment = {
-        "HVLAB_API": ",".join(urls.values()),
+        "HVLAB_API": api_urls(layout),
         PROJECT_VARIABLE: "${COMPOSE_PROJECT_NAME:-hvlab}",
     }
-    for name in urls:
+    for name in layout.coordinators:
         services[name]["environment"] |= environment
     services[CONSOLE] = _console(topology, environment | TOKEN_ENVIRONMENT)
     spec["volumes"][CONSOLE] = {}
@@ -129,7 +134,8 @@ def complete_document(
     set_dynamic_ranges(spec)
     if has_vm_proxies:
         _add_vm_proxies(spec, topology, layout, environment)
-        services[CHECK_SERVICE] = _topology_check()
+        _add_saver(spec, topology)
+        _add_topology_check(spec, topology)
     if build_context is not None:
         # One service builds, because several would race for the tag. All others depend on it.
         context = {"context": build_context.replace("$", "$$"), "dockerfile": "compose/Dockerfile"}
@@ -195,6 +201,9 @@ def supervised_commands(topology: Topology, environ: Mapping[str, str]) -> dict[
             command += vm_switch.agent_options(layout, name, guests.FOLDER, starts_switch=False)
         if name in topology.nodes and topology.nodes[name].clock is not None:
             command += ["--clock", str(clock_path(shared_folder.FOLDER, name))]
+        if name in layout.coordinators:
+            marker = shared_folder.FOLDER / shared_folder.NOT_APPLIED_MARKER
+            command += ["--not-applied-marker", str(marker)]
         commands[name] = command
     variables = _auxiliary_variables(spec, topology)
     prefixes = {prefix: environ.get(variable, prefix) for prefix, variable in variables.items()}
@@ -223,7 +232,8 @@ def _supervise(spec: Document, topology: Topology, layout: Layout) -> None:
         del services[WITNESS]  # it would put an empty witness in the place of one that is offline
         host_volumes.append(WITNESS_VOLUME)
     for name in _programs(topology):
-        services[name] |= {"command": [SUPERVISOR_MODULE, name], **link_privileges()}
+        services[name]["command"] = [SUPERVISOR_MODULE, name]
+        add_link_privileges(services[name])
     # These are healthy only once the VMs run, so none of them may wait for another's health.
     for name in (*hosts, CONSOLE):
         check = services[name]["healthcheck"]
@@ -287,6 +297,7 @@ def _add_vm_proxies(
             "command": [PROXY_MODULE],
             "networks": {network: {} for network in (*networks, OPERATORS)},
             "ports": [f"127.0.0.1:{port}:{HTTP_PORT}"],
+            "sysctls": dict(HOST_ONLY),
             "volumes": [FOLDER_VOLUME, f"{SECRET_VOLUME}:{SECRET_FOLDER}:ro"],
             "environment": {
                 **environment,
@@ -300,15 +311,38 @@ def _add_vm_proxies(
         _publish(services[name], topology.vms[name].ports or ())
 
 
-def _topology_check() -> Document:
-    return {
+def _add_saver(spec: Document, topology: Topology) -> None:
+    services = spec["services"]
+    saver = services[SAVER_SERVICE] = saver_service(topology, FOLDER_VOLUME)
+    saver["pid"] = SHARED_PIDS
+    saver["depends_on"][CONSOLE] = {"condition": "service_started"}
+    for name in (*_programs(topology), FOLDER_SERVICE):
+        services[name]["stop_grace_period"] = stop_order.GRACE_PERIOD
+
+
+def _add_topology_check(spec: Document, topology: Topology) -> None:
+    services = spec["services"]
+    services[CHECK_SERVICE] = {
         **unprivileged_service(),
         "command": [CHECK_MODULE],
-        "network_mode": "none",
-        "volumes": [FOLDER_VOLUME],
+        "networks": {OPERATORS: {}},
+        "volumes": [
+            FOLDER_VOLUME,
+            f"{SECRET_VOLUME}:{SECRET_FOLDER}:ro",
+            *_source_mounts(topology),
+        ],
+        "environment": {
+            key: services[CONSOLE]["environment"][key]
+            for key in ("HVLAB_API", PROJECT_VARIABLE, *TOKEN_ENVIRONMENT)
+        },
         "pid": SHARED_PIDS,
         "depends_on": {CONSOLE: {"condition": "service_started"}},
-        "healthcheck": health_check_of(["/bin/sh", "-c", f"test -e {readiness.MARKER}"]),
+    }
+    services[CHECKED_SERVICE] = {
+        **unprivileged_service(),
+        "deploy": {"replicas": 0},
+        "network_mode": "none",
+        "depends_on": {CHECK_SERVICE: {"condition": "service_completed_successfully"}},
     }
 
 
@@ -363,16 +397,22 @@ def _console(topology: Topology, environment: Mapping[str, str]) -> Document:
     )
     health_check = port_check(CONSOLE_PORT)
     spec = program_service(topology, CONSOLE, command, {}, health_check, {OPERATORS: address})
-    spec["volumes"] += [f"{policy}:{policy}:ro" for policy in topology.policies]
-    for source in _program_sources(topology):
-        path = source.replace("$", "$$")
-        spec["volumes"].append({"type": "bind", "source": path, "target": path, "read_only": True})
+    spec["volumes"] += _source_mounts(topology)
     return {
         **spec,
         "working_dir": str(STATE),
-        "environment": dict(environment),
+        "environment": {**environment, FILE_FORMAT_VARIABLE: FILE_FORMAT},
         "ports": [f"{published}:{CONSOLE_PORT}"],
     }
+
+
+def _source_mounts(topology: Topology) -> list[str | Document]:
+    """Return the mounts of the host's files that the topology names."""
+    mounts: list[str | Document] = [f"{policy}:{policy}:ro" for policy in topology.policies]
+    for source in _program_sources(topology):
+        path = source.replace("$", "$$")
+        mounts.append({"type": "bind", "source": path, "target": path, "read_only": True})
+    return mounts
 
 
 def _program_sources(topology: Topology) -> list[str]:
@@ -477,11 +517,13 @@ def _readable(spec: Document, topology: Topology) -> str:
         "the VM switch.",
         FOLDER_SERVICE: "Starts first: it prepares the folder, owns the process ids that the "
         "others share, and delays their packets.",
-        CHECK_SERVICE: "Fails `up --wait` if a change of the topology was not applied.",
+        SAVER_SERVICE: "Stops first, and saves the running VMs. They resume at the next start.",
+        CHECK_SERVICE: "Runs at each `up`, and fails if a change of the topology was not applied.",
+        CHECKED_SERVICE: "Starts nothing. It makes `up --wait` wait for the result of lab_check.",
         BASE_SERVICE: "Starts nothing. It keeps the base image, so that builds need no registry.",
         "networks": "Containers of your own get their addresses from ip_range.",
     }
     for name in ours:
-        if services[name]["command"] == [PROXY_MODULE]:
+        if services[name].get("command") == [PROXY_MODULE]:
             comments[name] = f"Forwards clients to the VM {name}, on whichever node it runs."
     return dump_readable(spec, groups, comments)

@@ -10,6 +10,8 @@ from types import MappingProxyType
 
 from lab.containers import stores
 from lab.containers.compose_yaml import Document
+from lab.containers.readiness import MARKER as READY_MARKER
+from lab.containers.stop_order import GRACE_PERIOD
 from lab.deploy import san as san_launching
 from lab.deploy.launch import Programs
 from lab.deploy.shared_folder import FOLDER
@@ -66,6 +68,21 @@ CONSOLE = "console"
 """The service that `complete_file` adds for the console and the command line."""
 
 
+FILE_FORMAT_VARIABLE = "HVLAB_FILE_FORMAT"
+FILE_FORMAT = "2"
+"""The console refuses a Compose file that states another. Raise it when an older one is unsafe."""
+
+SAVER_SERVICE = "lab_saver"
+SAVER_MODULE = "lab.containers.saver_service"
+
+HOST_ONLY = {"net.ipv4.ip_default_ttl": 1}
+"""For a container with a published port: no router forwards its packets, and so nor does the host.
+
+Before version 28, Docker lets other machines on the host's networks reach a port that is published
+on 127.0.0.1 (moby/moby#45610). Without an answer, they cannot connect.
+"""
+
+
 def document(topology: Topology, layout: Layout | None = None) -> Document:
     """Return the services of the cluster's programs, which do not shape their links yet.
 
@@ -104,12 +121,14 @@ def document(topology: Topology, layout: Layout | None = None) -> Document:
 def plain_document(topology: Topology) -> Document:
     """Return a document with only the cluster's programs, and what applies their links."""
     spec = document(topology)
+    spec["services"][SAVER_SERVICE] = saver_service(topology, f"{SAVER_SERVICE}:{FOLDER}")
+    spec["volumes"][SAVER_SERVICE] = {}
     if not (has_link_settings(topology) or topology.userfaultfd):
         return spec
     links = dump_links(topology).replace("$", "$$")
     shaped = [spec["services"][host] for host in hosts(topology)]
     for service in shaped:
-        service |= link_privileges()
+        add_link_privileges(service)
         service["command"] = [SHAPER_MODULE, service["hostname"], "--", *service["command"]]
         service.setdefault("environment", {})[LINKS_VARIABLE] = links
     if relayed_paths(topology, (), DEFAULT_PORTS):
@@ -128,18 +147,37 @@ def plain_document(topology: Topology) -> Document:
     return spec
 
 
-def link_privileges() -> Document:
-    """Return what a service needs to shape its links, become unprivileged and signal its program.
+def api_urls(layout: Layout) -> str:
+    return ",".join(f"http://{at}:{layout.ports.api}" for at in layout.api_addresses.values())
+
+
+def saver_service(topology: Topology, folder_volume: str) -> Document:
+    """Return the service that stops first, and saves the VMs. `folder_volume` has their list."""
+    san = [SAN] if topology.san is not None else []
+    programs = [*topology.all_coordinators, *topology.nodes, *san]
+    return {
+        **unprivileged_service(),
+        "command": [SAVER_MODULE],
+        "networks": {OPERATORS: {}},
+        "volumes": [folder_volume, f"{SECRET_VOLUME}:{SECRET_FOLDER}:ro"],
+        "environment": {"HVLAB_API": api_urls(build_layout(topology)), **TOKEN_ENVIRONMENT},
+        "depends_on": {name: {"condition": "service_started"} for name in programs},
+        "stop_grace_period": GRACE_PERIOD,
+        "healthcheck": health_check_of(["/bin/sh", "-c", f"test -e {READY_MARKER}"]),
+    }
+
+
+def add_link_privileges(service: Document) -> None:
+    """Add what a service needs to shape its links, become unprivileged and signal its program.
 
     NET_RAW serves to open one packet socket at the start: see `wires.leave_root`.
     """
-    return {
-        "user": "root",
-        "cap_add": ["NET_ADMIN", "NET_RAW", "SETGID", "SETUID", "KILL"],
-        "sysctls": {
-            "net.ipv4.tcp_rmem": f"4096 131072 {TCP_BUFFER_BYTES_MAX}",
-            "net.ipv4.tcp_wmem": f"4096 16384 {TCP_BUFFER_BYTES_MAX}",
-        },
+    service["user"] = "root"
+    service["cap_add"] = ["NET_ADMIN", "NET_RAW", "SETGID", "SETUID", "KILL"]
+    service["sysctls"] = {
+        **service.get("sysctls", {}),
+        "net.ipv4.tcp_rmem": f"4096 131072 {TCP_BUFFER_BYTES_MAX}",
+        "net.ipv4.tcp_wmem": f"4096 16384 {TCP_BUFFER_BYTES_MAX}",
     }
 
 
@@ -215,7 +253,8 @@ def _coordinator(topology: Topology, layout: Layout, name: str) -> Document:
     spec["networks"][OPERATORS]["aliases"] = [API]
     spec["environment"] = dict(TOKEN_ENVIRONMENT)
     setting = f"HVLAB_PORT_{number + 1}" if number else "HVLAB_PORT"
-    return {**spec, "ports": [f"127.0.0.1:${{{setting}:-{port + number}}}:{port}"]}
+    published = f"127.0.0.1:${{{setting}:-{port + number}}}:{port}"
+    return {**spec, "ports": [published], "sysctls": dict(HOST_ONLY)}
 
 
 def _node(topology: Topology, layout: Layout, name: str, dependencies: Sequence[str]) -> Document:

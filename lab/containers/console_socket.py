@@ -75,6 +75,14 @@ async def until_ready(folder: Path) -> bool:
     return False
 
 
+def is_listening(folder: Path) -> bool:
+    """Return whether the console has formed the cluster, and applied the changes that it could."""
+    with socket.socket(socket.AF_UNIX) as link, contextlib.suppress(OSError):
+        _send(link, folder, b"")
+        return True
+    return False
+
+
 def new_socket(folder: Path) -> socket.socket:
     """Return a socket that can connect to the VMs' addresses. Blocks, and raises OSError."""
     with socket.socket(socket.AF_UNIX) as link:

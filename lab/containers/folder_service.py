@@ -5,6 +5,7 @@ The other containers join its PID namespace, so no program of the lab runs when 
 
 import json
 import os
+import shlex
 import shutil
 import signal
 import sys
@@ -12,18 +13,20 @@ from collections import defaultdict
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
+from typing import NoReturn
 from urllib.parse import urlsplit
 
 from lab.common.errors import LabError
+from lab.containers import stop_order
 from lab.containers.complete_file import supervised_commands
 from lab.containers.compose_file import RELAY_MODULE, SECRET_FOLDER, WITNESS, witness_folder
 from lab.containers.edited_topology import IMAGE_FOLDER, hold_back, topology_to_start
 from lab.containers.guests import keep_running
-from lab.containers.readiness import wait_to_be_stopped
 from lab.containers.record import empty_record, with_programs
 from lab.deploy import in_use
 from lab.deploy.applied import replace_topology
 from lab.deploy.clock_control import create_clock
+from lab.deploy.launch import create_drive_files
 from lab.deploy.shared_folder import (
     FOLDER,
     HOST_VOLUMES,
@@ -39,9 +42,12 @@ from lab.net.fabric.layout import SUPERVISED
 from lab.process.home import NEVER_STARTED, write_record
 from lab.process.procfs import Process
 from lab.topology.san import SAN
-from lab.topology.topology import Topology
+from lab.topology.topology import Topology, load_stored_topology
 from protocol.io import short_log
 from protocol.io.breakpoints import FOLDER as BREAKPOINTS
+
+DRIVES_MARKER = "drives-created"
+"""A lab from before 0.11.0 lacks the ISO files and drives of its stored topology."""
 
 
 def prepare(topology: Topology, api_urls: str) -> None:
@@ -70,16 +76,32 @@ def prepare(topology: Topology, api_urls: str) -> None:
     layout = replace(build_layout(topology), api_addresses=api_addresses)
     unstarted = defaultdict[str, Process](lambda: Process(0, NEVER_STARTED))
     record = with_programs(empty_record(topology, SUPERVISED, FOLDER), topology, layout, unstarted)
-    replace_topology(FOLDER, topology)
+    store_topology(FOLDER, topology)
     write_record(replace(record, stores=()))  # etcd's image has no supervisor
     for name, command in supervised_commands(topology, os.environ).items():
         command_path(FOLDER, name).write_text(json.dumps(command), encoding="utf-8")
     ready_marker(FOLDER).touch()
 
 
+def store_topology(folder: Path, topology: Topology) -> None:
+    """Also create its ISO files and drives that are new, but none that the user has deleted."""
+    has_drives = (folder / DRIVES_MARKER).exists()
+    earlier = load_stored_topology(folder / "topology.yaml") if has_drives else None
+    create_drive_files(folder, topology, earlier)
+    replace_topology(folder, topology)
+    (folder / DRIVES_MARKER).touch()
+
+
 def _link(name: str, target: Path) -> None:
     (FOLDER / name).unlink(missing_ok=True)
     (FOLDER / name).symlink_to(target)
+
+
+def _wait_to_be_stopped() -> NoReturn:
+    """Become a shell, which needs far less memory to wait. All containers end with this one."""
+    on_stop = shlex.join((sys.executable, "-m", stop_order.__name__, str(FOLDER)))
+    script = f"trap {shlex.quote(f'exec {on_stop}')} TERM; sleep infinity & wait"
+    os.execv("/bin/sh", ["sh", "-c", script])
 
 
 def main() -> None:
@@ -93,7 +115,7 @@ def main() -> None:
     except LabError as error:
         sys.exit(f"hvlab: {error}")
     keep_running((sys.executable, "-m", RELAY_MODULE, str(FOLDER)))
-    wait_to_be_stopped()
+    _wait_to_be_stopped()
 
 
 if __name__ == "__main__":

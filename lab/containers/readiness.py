@@ -5,11 +5,9 @@ counts: Compose does not wait for a container that turns unhealthy, but fails.
 """
 
 import math
-import os
 import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import NoReturn
 
 from cli.errors import CliError
 from cli.io.client import Client
@@ -54,6 +52,10 @@ async def until_ready(api: Client, log: Callable[[str], None], folder: Path = FO
             logged = missing
 
 
-def wait_to_be_stopped() -> NoReturn:
-    """Become a shell, which needs far less memory to wait."""
-    os.execv("/bin/sh", ["sh", "-c", "trap 'exit 0' TERM; sleep infinity & wait"])
+async def is_ready_for_vms(api: Client, waited_s: float) -> bool:
+    """Return whether saved VMs would resume on their own nodes, or those are not coming back."""
+    try:
+        missing = await read_lab_missing(api)
+    except CliError:
+        return False
+    return not waiting_for([each for each in missing if each.part is not Part.VM], waited_s)

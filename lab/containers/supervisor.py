@@ -25,7 +25,7 @@ from typing import Any
 
 from lab.common.errors import LabError
 from lab.common.polling import Poll
-from lab.containers import console_socket, readiness
+from lab.containers import console_socket, readiness, stop_order
 from lab.containers.detour import Detour
 from lab.containers.interfaces import Interfaces
 from lab.containers.program_log import copy_output
@@ -53,8 +53,7 @@ from protocol.io.os_errors import in_words
 from protocol.io.unix_server import start_unix_server
 
 STOP_TIMEOUT_S = 8.0
-"""Docker kills a container 10 s after it has asked it to stop."""
-
+DRIVES = "drives"
 EXIT_POLL_INTERVAL_S = 0.25
 NETWORK_POLL_INTERVAL_S = 1.0
 REQUEST_BYTES_MAX = 2**20
@@ -91,6 +90,7 @@ class Supervisor:
             following.cancel()
             server.close()
             marking.cancel()
+            await stop_order.until_saved(folder)
             if self._watcher is not None:
                 self._watcher.cancel()
             if self._process is not None and self._child is not None:
@@ -211,10 +211,12 @@ def _warn(text: str) -> None:
     short_log.log(text, level="warning")
 
 
-def _link_breakpoints(node_folder: Path) -> None:
+def _link_shared_folders(node_folder: Path) -> None:
+    """Put the shared breakpoints and drives where an agent looks for those of its lab."""
     node_folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-    with contextlib.suppress(FileExistsError):
-        (node_folder / BREAKPOINTS).symlink_to(FOLDER / BREAKPOINTS)
+    for link in (node_folder / BREAKPOINTS, STATE / DRIVES):
+        with contextlib.suppress(FileExistsError):
+            link.symlink_to(FOLDER / link.name)
 
 
 async def _supervise(name: str, module_argv: Sequence[str], detour: Detour) -> None:
@@ -225,7 +227,7 @@ async def _supervise(name: str, module_argv: Sequence[str], detour: Detour) -> N
     lab = await prepared_lab()
     module_argv = module_argv or json.loads(command_path(FOLDER, name).read_bytes())
     if any(node.name == name for node in lab.nodes):
-        _link_breakpoints(STATE / "nodes" / name)
+        _link_shared_folders(STATE / "nodes" / name)
     await Supervisor(lab, name, [sys.executable, "-m", *module_argv], detour).run(_report_ready)
 
 

@@ -32,6 +32,8 @@ if TYPE_CHECKING:
 FOLDER = Path("/var/lib/hvlab/lab-folder")
 HOST_VOLUMES = Path("/var/lib/hvlab-hosts")
 SECRET_LINK = "cluster-secret"
+NOT_APPLIED_MARKER = "not-applied"
+"""Exists while the lab lacks changes of its topology. The API tells its clients so."""
 
 REPLY_TIMEOUT_S = 15.0
 HITS_TIMEOUT_S = 3.0

@@ -14,6 +14,7 @@ from pathlib import Path
 from cli.io.client import Client
 from lab.common.errors import LabError
 from lab.common.polling import until
+from lab.containers.complete_file import CHECK_SERVICE
 from lab.containers.compose_file import CONSOLE
 from lab.containers.demo import hvlab, run_demo
 from lab.containers.published import api_urls, console_url
@@ -25,6 +26,7 @@ from lab.net.compose.docker import (
     topology_path,
 )
 from lab.topology.topology import load_topology
+from protocol.event_ids import EventId
 from protocol.io.packages import child_environment
 from protocol.tokens import TOKEN_VARIABLE
 from tests.compose import access, clients
@@ -83,15 +85,19 @@ class Walkthrough:
         self._hvlab("vm", "stop", deleted)
         self._hvlab("vm", "delete", deleted)
         kept = [row["name"] for row in await api.vms()]
+        since = (await api.get("/log", limit=1))[-1]["index"]
         project.compose("restart")
-        exited = project.compose("ps", "--status=exited", "--services")
-        expect("the stopped services after a restart", exited, "")
+        exited = project.compose("ps", "--status=exited", "--services").split()
+        expect("the stopped services after a restart", set(exited) - {CHECK_SERVICE}, set())
         await project.up()
         expect("the console's address after a restart", await console_url(), url)
         await self._expect_vms(kept)
         after = (await api.get("/status"))["cluster_id"]
         expect("the cluster's id after a restart", after, before)
-        self._note(f"after a restart, {' and '.join(kept)} run again and {deleted} stays deleted")
+        await self._expect_resumed(kept, since)
+        self._note(
+            f"after a restart, {' and '.join(kept)} have resumed and {deleted} stays deleted"
+        )
         return kept
 
     async def _check_legacy_compose(self, vms: Sequence[str]) -> None:
@@ -102,11 +108,13 @@ class Walkthrough:
         if not (version and version.startswith("1.")):
             self._note(f"not checked: {LEGACY_COMPOSE} 1.29 is not installed")
             return
+        since = (await Client(api_urls()).get("/log", limit=1))[-1]["index"]
         project.compose("down")
         env = {"HVLAB_BASE": IMAGE, **project.env}  # it has no pull policy, and builds nothing here
         token = env[TOKEN_VARIABLE] = secrets.token_hex()
         run_command([LEGACY_COMPOSE, "up", "--detach"], env=env, cwd=project.folder)
         await self._expect_vms(vms)
+        await self._expect_resumed(vms, since)
         expect("the token that hvlab token prints", self._hvlab("token")["token"] == token, True)
         status = _http_status(f"{api_urls().split(',')[0]}/api/v1/status", token)
         expect("the API's answer to the user's own token", status, 200)
@@ -122,6 +130,11 @@ class Walkthrough:
         await until("the VMs did not start", are_online, TIMEOUT_S, POLL_INTERVAL_S)
         listed = [row["name"] for row in self._hvlab("vm", "list")]
         expect("the VMs", sorted(listed), sorted(names))
+
+    async def _expect_resumed(self, names: Sequence[str], since: int) -> None:
+        events = await Client(api_urls()).get("/log", after=since, limit=1000)
+        resumed = [event["vm"] for event in events if event["id"] == EventId.SAVED_STATE_RESTORED]
+        expect("the VMs that kept their memory", sorted(resumed), sorted(names))
 
     async def _check_faults(self) -> None:
         api = Client(api_urls(), timeout_s=TIMEOUT_S)

@@ -11,6 +11,7 @@ import ipaddress
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping
 from dataclasses import replace
 from http import HTTPStatus
+from pathlib import Path
 from typing import Any
 
 import structlog
@@ -49,6 +50,7 @@ LONGER_NAMES = {
 """The path parameters that may be longer than other names, with their limits."""
 
 RELEASE_HEADER = "Hvlab-Release"
+NOT_APPLIED_HEADER = "Hvlab-Not-Applied"
 HEADERS = {
     RELEASE_HEADER: VERSION,
     "Cache-Control": "no-store",
@@ -161,6 +163,16 @@ def application(
     app.router.add_get("/metrics", MetricsPage(stream).handle)
     app.on_shutdown.append(end_streams)
     return app
+
+
+def report_not_applied(app: web.Application, marker: Path) -> None:
+    """Give each response a header for as long as the file `marker` exists."""
+
+    async def add_header(_request: web.Request, response: web.StreamResponse) -> None:
+        if marker.exists():  # noqa: ASYNC240 - a thread would cost more than this call
+            response.headers[NOT_APPLIED_HEADER] = "topology"
+
+    app.on_response_prepare.append(add_header)
 
 
 def unavailable_application(

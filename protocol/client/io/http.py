@@ -51,6 +51,10 @@ RELEASE_HEADER = "hvlab-release"
 ACCEPTS_ANY_RELEASE = ContextVar("accepts_any_release", default=False)
 """Set during the commands that inspect, save or stop a cluster, which an upgrade needs."""
 
+NOT_APPLIED_HEADER = b"hvlab-not-applied"
+ON_NOT_APPLIED: ContextVar[Callable[[], None]] = ContextVar("on_not_applied", default=lambda: None)
+"""Called for each response of a lab that runs without changes of its topology."""
+
 _POLICY_HEADER = (b"content-security-policy", b"default-src 'none'; style-src 'unsafe-inline'")
 """Tells an API that states no release from a proxy, or from another server."""
 
@@ -263,6 +267,8 @@ class Exchange:
             if isinstance(event := await self._next_event(), h11.Response):
                 if method == "GET" and not ACCEPTS_ANY_RELEASE.get():
                     self._check_release(event)
+                if NOT_APPLIED_HEADER in dict(event.headers):
+                    ON_NOT_APPLIED.get()()
                 return event.status_code
 
     def _check_release(self, response: h11.Response) -> None:

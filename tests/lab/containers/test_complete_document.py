@@ -2,6 +2,7 @@
 
 import json
 import re
+import socket
 from dataclasses import asdict
 from ipaddress import IPv4Address, IPv4Network
 
@@ -9,6 +10,7 @@ import pytest
 import yaml
 
 from lab.common.errors import LabError
+from lab.console_host.launch import listen
 from lab.containers.complete_file import complete_document, compose_text, supervised_commands
 from lab.containers.compose_file import IMAGE, document
 from lab.containers.guests import guest_networks
@@ -209,8 +211,38 @@ def test_only_serving_vms_with_a_free_host_name_get_a_container():
 
     services = interpolated(topology)["services"]
 
-    helpers = ["lab_check", "lab_base", "lab_folder"]
+    helpers = ["lab_saver", "lab_check", "lab_checked", "lab_base", "lab_folder"]
     assert list(services) == ["coordinator", "one", "console", "linux01", *helpers]
+
+
+@pytest.mark.parametrize("file", sorted((ROOT / "compose").glob("*.yaml")), ids=lambda f: f.name)
+def test_no_answer_from_a_published_port_is_routed_to_another_machine(file):
+    services = yaml.safe_load(file.read_text()).get("services", {})
+
+    routed = [
+        name
+        for name, service in services.items()
+        if "ports" in service and service.get("sysctls", {}).get("net.ipv4.ip_default_ttl") != 1
+    ]
+
+    assert routed in ([], ["console"])
+
+
+@pytest.mark.parametrize("in_compose", [False, True])
+def test_console_in_a_container_limits_its_own_answers_to_the_host(monkeypatch, in_compose):
+    monkeypatch.setenv("HVLAB_COMPOSE_PROJECT", "hvlab" if in_compose else "")
+
+    with listen(port=0) as listener:
+        time_to_live = listener.getsockopt(socket.IPPROTO_IP, socket.IP_TTL)
+
+    assert (time_to_live == 1) == in_compose
+
+
+@pytest.mark.parametrize("console", [False, True])
+def test_saver_stops_before_every_program(console):
+    services = yaml.safe_load(compose_text(SHIPPED, "lab.yaml", console))["services"]
+
+    assert services["lab_saver"]["depends_on"].keys() >= {"coordinator", "san", *SHIPPED.nodes}
 
 
 def test_container_image_is_mounted_and_its_ports_are_published(tmp_path):
