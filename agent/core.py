@@ -25,7 +25,7 @@ from agent.events import Event, HeartbeatReceived, MessageReceived, Tick, Witnes
 from agent.forecast import sampling
 from agent.membership.authority import check_authority, leader_timeout_s
 from agent.membership.heartbeat import Heartbeats
-from agent.membership.lease import NO_LEASE
+from agent.membership.lease import NEVER, NO_LEASE
 from agent.membership.pong_delta import as_delta
 from agent.membership.restart_wait import RestartWait, evicted_record, is_brand_new
 from agent.membership.timeout import FreezeAwareTimeout
@@ -118,6 +118,8 @@ NO_CLUSTER = ClusterId("")
 UNSOLICITED_SEQ = 0
 """The `seq` of a `Pong` that answers no ping. It is a full report."""
 
+LOST_IN_STALL = "Quorum was lost while this node did not run: turning off all guests."
+
 REPORT_EVERY_PINGS = 5
 """Disk status is reported on every change and repeated at this interval, in case a report was
 lost.
@@ -161,7 +163,9 @@ class AgentCore:
         self._leader_term: Term | None = None
         """The term of the leader that welcomed this agent on the current link."""
         self._leader_timeout = FreezeAwareTimeout(now)
-        self._quorum_grace = FreezeAwareTimeout(now)
+        self._grace_since_s = now
+        self._lapsed_in_stall_s = NEVER
+        """When this process last came out of a stall during which its lease had ended."""
         self._quorum_pending_s = 0.0
         """Replaces a QuorumGraceTime of 0, because a lease can expire although quorum holds."""
         self._keep_s = 0.0
@@ -186,13 +190,15 @@ class AgentCore:
         """Apply an event and return the resulting actions. All state changes go through here."""
         if self._has_ended:
             return []
+        if self.heartbeats.discount_stall(now):
+            self._on_stall(now)
         if type(event) is HeartbeatReceived:
             return self._on_heartbeat(event, now)
         if type(event) is events.GuestObserved:  # comes for every VM on every ping
             return self._on_guest_observed(event, now)
         out = self._address_reports(self._dispatch(event, now))
         if not self.vms.has_guests:
-            self._quorum_grace.since_s = now
+            self._grace_since_s = now
         self._report_witness(out, now)
         self._publish_lease(out, now)
         return out
@@ -216,7 +222,10 @@ class AgentCore:
         if isinstance(message, Heartbeat):
             may_grant = self.views.may_grant(message.incarnation, now)
             network, waited_s = event.network, event.waited_s
-            return [*self.heartbeats.on_heartbeat(network, message, may_grant, now, waited_s)]
+            answers = self.heartbeats.on_heartbeat(network, message, may_grant, now, waited_s)
+            if not message.hears_peer and self._has_lost_quorum_in_stall(now):
+                return self._address_reports(self._end_incarnation(LOST_IN_STALL))
+            return [*answers]
         if not self.heartbeats.on_answer(event.network, message, now):
             return []
         return [self._extend_lease(now)]
@@ -316,7 +325,7 @@ class AgentCore:
         """
         timing = self.record.timing
         self._quorum_pending_s = 0.0 if timing.grace_s else self._time_to_confirm_loss_s(now)
-        if self._quorum_grace.has_expired(self._turn_off_deadline_s(), now, timing.delay_s):
+        if now >= self._turn_off_deadline_s():
             # Turning the guest off is safe even if the source has requested a commit: the target
             # runs it only after the commit, which this does not affect, and the coordinator sees
             # that this incarnation is gone.
@@ -482,6 +491,8 @@ class AgentCore:
         self.witness_voter.adopt_view(view, self._cluster_id(), now)
         self.heartbeats.witness_held_until_s = self.witness_voter.usable_until_s
         self.heartbeats.adopt_view(view, self._cluster_id(), self.record.timing, now)
+        if self._has_lost_quorum_in_stall(now):
+            return self._end_incarnation(LOST_IN_STALL)
         record = replace(self.record, view=view.number, votes=view.votes)
         names = ", ".join(member.node for member in view.members)
         note = Log("info", f"Adopted view {view.number}: {names}.")
@@ -495,7 +506,7 @@ class AgentCore:
         """
         if not self.vms.has_guests:
             return FOREVER
-        return max(self.heartbeats.lease_end_s, self._quorum_grace.since_s) + self._grace_s
+        return max(self.heartbeats.lease_end_s, self._grace_since_s) + self._grace_s
 
     @property
     def _grace_s(self) -> float:
@@ -507,16 +518,40 @@ class AgentCore:
         Grants under new votes take a heartbeat. If the nodes that it hears have quorum with the
         witness, one of them may still acquire that.
         """
-        timing, view = self.record.timing, self.views.adopted
+        timing = self.record.timing
+        arbitration_s = timing.witness_hold_s + timing.arbitration_max_s
+        return arbitration_s if self._reaches_quorum(now) else timing.delay_s
+
+    def _reaches_quorum(self, now: float) -> bool:
+        view = self.views.adopted
         if view is None:
-            return timing.delay_s
+            return False
         nodes = {self.config.node, *self.heartbeats.snapshot(now).reachable}
         votes = sum(count for node, count in view.votes.votes if node in nodes)
         witness = self.witness_voter.status(now)
-        if witness is not None and witness.state is not WitnessState.UNREACHABLE:
+        # A stall also times out the connection to a witness that works.
+        is_excused = self.heartbeats.lease_end_s <= self._lapsed_in_stall_s
+        if witness is not None and (is_excused or witness.state is not WitnessState.UNREACHABLE):
             votes += view.votes.witness_votes
-        arbitration_s = timing.witness_hold_s + timing.arbitration_max_s
-        return arbitration_s if votes >= view.votes.needed else timing.delay_s
+        return votes >= view.votes.needed
+
+    def _on_stall(self, now: float) -> None:
+        """Restart a grace period that would end before the peers have had time to answer."""
+        if self.heartbeats.next_send_s < self.heartbeats.lease_end_s <= now:
+            self._lapsed_in_stall_s = now
+        if self._turn_off_deadline_s() < now + self.record.timing.grant_s:
+            self._grace_since_s = now
+
+    def _has_lost_quorum_in_stall(self, now: float) -> bool:
+        """Return whether this node hung while the peers that it needs ran and gave it up.
+
+        Peers that stalled with it keep its routes up. The others have timed them out or restarted.
+        """
+        timing = self.record.timing
+        if timing.grace_s or self._keep_s or not self.vms.has_guests:
+            return False
+        is_resuming = now < self._lapsed_in_stall_s + timing.grant_s
+        return is_resuming and not self._reaches_quorum(now)
 
     def _end_incarnation(self, reason: str, keeps_guests: bool = False) -> Outcome:
         self._has_ended = True

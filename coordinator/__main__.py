@@ -288,12 +288,7 @@ def parse_settings(options: argparse.Namespace) -> Settings:
         waits_for_etcd=options.wait_for_etcd,
         not_applied_marker=options.not_applied_marker,
         networks=tuple(options.network),
-        timing=Timing(
-            options.delay_s,
-            options.threshold,
-            options.drift_rate,
-            grace_s=Personality(options.personality).quorum_grace_s(strict=options.strict),
-        ),
+        timing=Timing(options.delay_s, options.threshold, options.drift_rate),
         personality=Personality(options.personality),
         strict=options.strict,
         ready_fd=options.ready_fd,

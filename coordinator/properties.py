@@ -128,7 +128,7 @@ _TABLE = (
     _cross_subnet("Delay", 1000, (250, 4000), "ms"),
     _cross_subnet("Threshold", 5, (3, 120), ""),
     Property("QuorumArbitrationTimeMax", 20, 1, 3600, "s", "time limit for witness arbitration"),
-    Property("QuorumGraceTime", 30, 0, 3600, "s", "how long guests stay paused without quorum"),
+    Property("QuorumGraceTime", 0, 0, 3600, "s", "how long guests stay paused without quorum"),
     Property(
         "OfflineVmsHoldMemory", 1, 0, 1, "", "whether memory is set aside for VMs that are off"
     ),

@@ -75,7 +75,7 @@ class EventId(enum.IntEnum):
 
     QUORUM_LOST = 1177
     """[Quorum is lost](../concepts/quorum.md#without-quorum). Decisions are blocked, and nodes
-    without a lease pause their guests. Logged once, while the loss lasts. Before 2016 also, with
+    without a lease stop their guests. Logged once, while the loss lasts. Before 2016 also, with
     its name, for a node that is removed in a minority but still reaches the coordinator.
     """
 

@@ -679,7 +679,7 @@ class Timing:
     drift_rate: float = 0.005
     """Maximum clock rate error. Waits for lease grants to expire include this margin."""
 
-    grace_s: float = 30.0
+    grace_s: float = 0.0
     """How long guests stay paused on a node without a lease before they are turned off."""
 
     arbitration_max_s: float = 20.0

@@ -192,7 +192,8 @@ def one_node_is_stopped_and_the_other_dies():
 
 
 def three_nodes_reach_only_the_coordinator():
-    cluster = lab(3, personality="2012r2")
+    # The owner of the VM restarts only after the split has been recorded.
+    cluster = lab(3, personality="2012r2", timing=Timing(1.0, 5, grace_s=30.0))
     quorum.ViewChecker(cluster).note_links()
     cut = split(cluster, ["node1"], ["node2"], ["node3"])
     cluster.run(90.0)

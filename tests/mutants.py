@@ -398,6 +398,18 @@ def keep_guests_without_quorum_for_good() -> contextlib.AbstractContextManager[N
     )
 
 
+def take_a_stall_for_the_silence_of_peers() -> contextlib.AbstractContextManager[None]:
+    """The time in which a node did not run counts against its routes."""
+    return instead(heartbeat.Heartbeats, "discount_stall", lambda _: lambda self, now: False)
+
+
+def take_a_hang_for_a_stall_of_the_machine() -> contextlib.AbstractContextManager[None]:
+    """A node that hung keeps its guests, although the nodes that it needs lost quorum."""
+    return instead(
+        agent_core.AgentCore, "_has_lost_quorum_in_stall", lambda _: lambda self, now: False
+    )
+
+
 def take_half_for_a_quorum() -> contextlib.AbstractContextManager[None]:
     """Exactly half of the votes count as a quorum."""
 

@@ -87,6 +87,8 @@ PAIRS: list[tuple[Mutant, Scenario]] = [
     ),
     (mutants.forget_longer_promises, directed_scenarios.leases_are_shortened),
     (mutants.keep_guests_without_quorum_for_good, vote_scenarios.grace_period_expires),
+    (mutants.take_a_stall_for_the_silence_of_peers, vote_scenarios.whole_machine_stalls),
+    (mutants.take_a_hang_for_a_stall_of_the_machine, vote_scenarios.one_of_two_nodes_hangs),
     (mutants.resume_kept_guests_with_the_next_lease, isolation_scenarios.node_returns_in_time),
     (mutants.resume_a_stale_kept_guest, isolation_scenarios.node_returns_too_late),
     (

@@ -12,7 +12,7 @@ from lab.verify.simulation.invariants.stability import check_stability
 from lab.verify.simulation.net import cuts_between
 from lab.verify.simulation.violation import Violation
 from lab.verify.simulation.witness import witness_path
-from protocol.names import NodeName, QuorumMode, Timing
+from protocol.names import NodeName, QuorumMode, Timing, VmName
 from tests.directed_scenarios import ONE, SPEC, THREE, TWO, VM, assert_recovers
 
 
@@ -114,6 +114,54 @@ def grace_period_expires() -> SimCluster:
         raise Violation("L9", f"{left} are still on node1 after the grace period")
     cut.heal()
     assert_recovers(cluster)
+    return cluster
+
+
+def guest_of(cluster: SimCluster):
+    (worker,) = cluster.machines[ONE].workers
+    return worker
+
+
+def stall_machine(cluster: SimCluster, stall_s: float, apart_s: float) -> None:
+    """Freeze every process, and resume them `apart_s` after each other."""
+    for machine in cluster.machines.values():
+        machine.freeze(with_workers=True)
+    for coordinator in cluster.coordinators.values():
+        coordinator.freeze()
+    cluster.run(stall_s)
+    for part in (*cluster.machines.values(), *cluster.coordinators.values()):
+        part.thaw()
+        cluster.run(apart_s)
+
+
+def whole_machine_stalls(
+    nodes: int = 2, mode: QuorumMode = QuorumMode.NODE_MAJORITY, apart_s: float = 1.5
+) -> SimCluster:
+    """Stalls that end before, at and after the end of the lease and of the wait for a witness."""
+    cluster = voting_lab(nodes, mode, grace_s=0.0)
+    guest = guest_of(cluster)
+    for stall_s in (2.0, 4.0, 5.0, 5.5, 6.0, 6.5, 7.0, 30.0, 31.0, 32.0, 600.0):
+        stall_machine(cluster, stall_s, apart_s)
+        cluster.run(15.3)
+        if not guest.alive:
+            raise Violation("I41", f"a stall of the whole machine for {stall_s} s ended the guest")
+    assert_recovers(cluster)
+    return cluster
+
+
+def one_of_two_nodes_hangs(hang_s: float = 8.0, has_other_guest: bool = False) -> SimCluster:
+    """Both nodes lose quorum, although the one that hung could get a lease as soon as it runs."""
+    cluster = voting_lab(2, QuorumMode.NODE_MAJORITY, grace_s=0.0)
+    if has_other_guest:
+        cluster.submit(CreateVm(VmName("other"), SPEC, TWO, start=True))
+        cluster.run(5.0)
+    guest = guest_of(cluster)
+    cluster.machines[ONE].freeze(with_workers=True)
+    cluster.run(hang_s)
+    cluster.machines[ONE].thaw()
+    assert_recovers(cluster)
+    if guest.alive:
+        raise Violation("L9", "the guest of the node that hung outlived the loss of quorum")
     return cluster
 
 

@@ -102,6 +102,7 @@ class Heartbeats:
         self.witness_used_until_s = NEVER
         """When every use of the witness vote that was granted or counted here expires."""
 
+        self._resumed_s = NEVER
         self._node = node
         self._incarnation = incarnation
         self._networks = frozenset(networks)
@@ -186,6 +187,22 @@ class Heartbeats:
     @property
     def next_send_s(self) -> float:
         return float("inf") if self._view is None else self._base_s + self._slot * self._step_s
+
+    def discount_stall(self, now: float) -> bool:
+        """Return whether this process has just stalled, and if so extend the routes' timeouts.
+
+        The whole machine may have stalled, so the peers' silence in that time proves nothing.
+        Grants are not extended.
+        """
+        stall_s = now - max(self.next_send_s, self._resumed_s)
+        if stall_s <= self._timing.delay_s:
+            return False
+        self._resumed_s = now
+        # The stall may have begun up to a period before the next heartbeat was due.
+        excused_s = stall_s + self._timing.delay_s
+        for route in self._ring:
+            route.last_received_at = min(route.last_received_at + excused_s, now)
+        return True
 
     def send_due(self, now: float) -> list[SendHeartbeat]:
         """Return the heartbeats that are due.

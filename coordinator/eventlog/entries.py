@@ -182,7 +182,7 @@ def node_removed(
 def quorum_lost(present: int, needed: int, total: int) -> LogEntry:
     text = (
         f"Quorum was lost: {present} of {total} votes present, {needed} needed. "
-        "Cluster changes are suspended, and nodes without a lease pause their guests."
+        "Cluster changes are suspended, and no guest runs on a node without a lease."
     )
     return LogEntry(EventId.QUORUM_LOST, "critical", text)
 

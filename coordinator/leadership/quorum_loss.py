@@ -21,11 +21,11 @@ from coordinator.quorum.voters import (
     leased_members,
     responsive_members,
 )
-from coordinator.store.rows import CLUSTER
+from coordinator.store.rows import CLUSTER, ViewRow
 from coordinator.txn.context import CoreContext
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, WriteSet
-from protocol.names import NodeName, Timing, WitnessState
+from protocol.names import NodeName, Timing, WitnessState, boot_of
 
 NEVER = float("inf")
 
@@ -98,12 +98,26 @@ class QuorumMonitor:
             self._uncommitted_at = state.now
         # New incarnations grant nothing during their restart wait. When it ends, they acknowledge
         # the view at once, but report their lease only with a later pong.
-        if state.now - self._uncommitted_at < state.lease_wait_s:
+        is_new_loss = not cluster.quorum_lost and _has_given_up(state, row)
+        if state.now - self._uncommitted_at < state.lease_wait_s and not is_new_loss:
             wait_s += max(state.cache.quiet_period_s, Timing().grant_expiry_s)
         if state.now - self._missing_since >= wait_s:
             state.is_split = True
         if state.is_split and not cluster.quorum_lost:
             context.writer.put(RecordQuorum(_loss_entry(state, leads=True)))
+
+
+def _has_given_up(state: CoreState, row: ViewRow) -> bool:
+    """Return whether a member has turned its guests off for lack of quorum.
+
+    Nothing else gives a member a new incarnation without a restart of its agent.
+    """
+    return any(
+        agent.incarnation != member.incarnation
+        and boot_of(agent.incarnation) == boot_of(member.incarnation)
+        for member in (() if row.held is None else row.held.members)
+        if (agent := state.agents.by_node(member.node)) is not None
+    )
 
 
 def _arbitration_s(state: CoreState, nodes: set[NodeName]) -> float:

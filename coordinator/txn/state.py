@@ -292,6 +292,8 @@ class CoreState:
         lease_s = self.cache.timing.grant_s
         if self.resigned_at is not None:
             return self.now - self.resigned_at >= lease_s
+        if self.is_split and self.agents.by_incarnation(node, incarnation) is None:
+            return True  # it has turned its guests off, and no view can say so
         heard_at = self.agents.last_heard(node, incarnation)
         if heard_at is None and self.cache.cluster is not None and self.cache.cluster.quorum_lost:
             return True

@@ -121,8 +121,9 @@ class NodePower:
             loss = f"{', '.join(self._lost_with_quorum)} was lost"
         elif self._lost_with_quorum is None and self.left_without_quorum:
             loss = (
-                f"{', '.join(self.left_without_quorum)} is lost unless {self.node} is back within "
-                f"QuorumGraceTime ({advise('power on', self.node)})"
+                f"{', '.join(self.left_without_quorum)} is lost, unless {self.node} is back within "
+                "a resiliency period (from 2016) or a QuorumGraceTime that you have set "
+                f"({advise('power on', self.node)})"
             )
         else:
             return lines

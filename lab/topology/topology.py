@@ -386,11 +386,7 @@ class Topology(Part):
 
         If any node has its own clock, leases allow for the maximum drift.
         """
-        base = names.Timing(
-            delay_s=self.timing.delay,
-            threshold=self.timing.threshold,
-            grace_s=Personality(self.personality).quorum_grace_s(strict=self.strict),
-        )
+        base = names.Timing(delay_s=self.timing.delay, threshold=self.timing.threshold)
         if all(node.clock is None for node in self.nodes.values()):
             return base
         return replace(base, drift_rate=CLOCK_DRIFT)

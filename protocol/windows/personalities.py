@@ -9,13 +9,12 @@ import enum
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from protocol.names import Timing
 from protocol.windows.sources import Source
 
 ONLY_STRICT = True
 """Marks a `Feature` that only a strict lab has, because released programs may rely on its lack."""
 
-STRICT_DEFAULTS: Mapping[str, int | str] = {"QuorumGraceTime": 0, "OfflineVmsHoldMemory": 0}
+STRICT_DEFAULTS: Mapping[str, int | str] = {"OfflineVmsHoldMemory": 0}
 """The cluster properties with which a new cluster of a strict lab differs, in every release."""
 
 STRICT_LOGICAL_PROCESSORS = 64
@@ -97,10 +96,6 @@ class Personality(enum.Enum):
     def heartbeat_threshold(self) -> int:
         """The default of SameSubnetThreshold."""
         return int(self.defaults()["SameSubnetThreshold"])
-
-    def quorum_grace_s(self, *, strict: bool) -> float:
-        """Return the default of QuorumGraceTime."""
-        return float(self.defaults(strict=strict).get("QuorumGraceTime", Timing().grace_s))
 
     def missing(self, feature: "Feature", subject: str = "") -> str:
         """Return why this personality cannot do `subject`, or "" if it has the feature."""

@@ -179,11 +179,29 @@ def test_routes_come_up_between_nodes_that_exchange_heartbeats() -> None:
 # ---- the grace time
 
 
-def test_guests_without_a_lease_are_turned_off_after_the_grace_time() -> None:
-    core = running(member_agent())
-    deliver(core, Ping(CLUSTER, TERM, 1), 1.0)
+def turn_off_time(core: AgentCore, *, from_s: float, until_s: float = 600.0) -> float | None:
+    """Tick without a stall, and return when the incarnation ends."""
+    now = from_s
+    while now <= until_s:
+        if any(isinstance(action, Rejoin) for action in core.handle(Tick(), now)):
+            return now
+        now += 0.25
+    return None
 
-    assert not any(isinstance(action, Rejoin) for action in core.handle(Tick(), 29.9))
+
+def with_grace(core: AgentCore, grace_s: float) -> AgentCore:
+    deliver(core, Welcome(CLUSTER, TERM, core.incarnation, Timing(grace_s=grace_s)), 0.0)
+    return core
+
+
+def test_guests_without_a_lease_are_turned_off_after_one_heartbeat() -> None:
+    assert turn_off_time(running(member_agent()), from_s=0.0) == TIMING.delay_s
+
+
+def test_guests_without_a_lease_are_turned_off_after_the_grace_time() -> None:
+    core = running(with_grace(member_agent(), 30.0))
+
+    assert turn_off_time(core, from_s=0.0, until_s=29.9) is None
     stop, _, rejoin = core.handle(Tick(), 30.0)
 
     assert stop == SetLease(0.0)
@@ -191,7 +209,7 @@ def test_guests_without_a_lease_are_turned_off_after_the_grace_time() -> None:
 
 
 def test_the_grace_time_begins_when_the_lease_ends() -> None:
-    core = member_agent("a", view(1, member("a"), of="a"))
+    core = with_grace(member_agent("a", view(1, member("a"), of="a")), 30.0)
     running(core)
     core.handle(Tick(), 4.0)
 
@@ -209,17 +227,15 @@ def test_node_without_guests_does_not_rejoin_when_quorum_is_missing() -> None:
 
 
 def test_guest_started_without_lease_gets_full_grace_period() -> None:
-    core = member_agent()
+    core = with_grace(member_agent(), 30.0)
     core.handle(Tick(), 100.0)
 
     deliver(core, start(core), 100.0)
 
-    assert not any(isinstance(action, Rejoin) for action in core.handle(Tick(), 129.9))
-    assert any(isinstance(action, Rejoin) for action in core.handle(Tick(), 130.0))
+    assert turn_off_time(core, from_s=100.0) == 130.0
 
 
 def test_grace_period_restarts_after_agent_was_frozen() -> None:
-    core = running(member_agent())
+    core = running(with_grace(member_agent(), 30.0))
 
-    assert not any(isinstance(action, Rejoin) for action in core.handle(Tick(), 500.0))
-    assert any(isinstance(action, Rejoin) for action in core.handle(Tick(), 530.0))
+    assert turn_off_time(core, from_s=500.0) == 530.0

@@ -2,7 +2,7 @@
 name: office
 personality: 2022
 timing: {delay: 250ms, threshold: 10}
-properties: {ResiliencyDefaultPeriod: 10, QuorumGraceTime: 0}
+properties: {ResiliencyDefaultPeriod: 10}
 networks:
   management: {subnet: 10.0.1.0/24, gateway: true}
   cluster: {subnet: 10.0.2.0/24}

@@ -1,6 +1,6 @@
 name: anti-affinity-conflict
 personality: 2012
-properties: {QuorumGraceTime: 0, ClusterEnforcedAntiAffinity: 1}
+properties: {ClusterEnforcedAntiAffinity: 1}
 networks:
   management: {subnet: 10.0.1.0/24, gateway: true}
   cluster: {subnet: 10.0.2.0/24}

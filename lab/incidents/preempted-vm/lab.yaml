@@ -1,6 +1,5 @@
 name: preempted-vm
 personality: 2012
-properties: {QuorumGraceTime: 0}
 networks:
   management: {subnet: 10.0.1.0/24, gateway: true}
   cluster: {subnet: 10.0.2.0/24}

@@ -1,6 +1,6 @@
 name: slow-failover
 personality: 2016
-properties: {QuorumGraceTime: 0, AutoBalancerMode: 0}
+properties: {AutoBalancerMode: 0}
 networks:
   management: {subnet: 10.0.1.0/24, gateway: true}
   cluster: {subnet: 10.0.2.0/24}

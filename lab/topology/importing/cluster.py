@@ -216,7 +216,7 @@ def _properties(
         report.add("Storage Spaces Direct", message, Unknown.NODE_STORAGE)
     if lower := given.get("LowerQuorumPriorityNodeID"):
         given["LowerQuorumPriorityNodeID"] = nodes.new_ids.get(str(lower), 0)
-    properties = {"QuorumGraceTime": 0, "OfflineVmsHoldMemory": 0}
+    properties = {"OfflineVmsHoldMemory": 0}
     for name, value in given.items():
         if (entry := PROPERTIES.get(name)) is None:
             report.add(name, "an unknown cluster property, which is skipped")

@@ -181,8 +181,7 @@ class Script:
     @property
     def grace_s(self) -> float:
         """QuorumGraceTime, in a script without a topology."""
-        default_s = self.personality.quorum_grace_s(strict=self.is_strict)
-        return float(self.settings.get("grace", default_s))
+        return float(self.settings.get("grace", 0))
 
     @property
     def speed(self) -> int:

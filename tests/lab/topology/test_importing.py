@@ -49,7 +49,6 @@ def test_nodes_networks_and_quorum_are_carried_over(convert, data):
     assert (second["personality"], second["weight"]) == ("2022", 0)
     assert (second["processor"], second["switch_types"]) == ("Xeon E5-2600", {"Test": "Private"})
     assert topology.properties == {
-        "QuorumGraceTime": 0,
         "OfflineVmsHoldMemory": 0,
         "ClusterLogSize": 1536,
         "LowerQuorumPriorityNodeID": 2,

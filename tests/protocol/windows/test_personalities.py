@@ -63,13 +63,12 @@ def test_docs_list_each_release_as_the_table_has_it():
 
 def test_only_strict_topology_has_the_strict_features_and_defaults_of_its_release():
     lenient, strict = parse_topology(LAB), parse_topology(LAB + "strict: true")
-    assert (lenient.clocks.grace_s, strict.clocks.grace_s) == (30, 0)
+    assert lenient.clocks.grace_s == strict.clocks.grace_s == 0
     assert strict.supports(Feature.CHECKPOINT_FILES)
     assert not lenient.supports(Feature.CHECKPOINT_FILES)
     assert not strict.supports(Feature.VMCX_FILES)
 
 
 def test_scenario_can_be_strict_with_or_without_a_topology():
-    assert parse("with strict on").grace_s == 0
-    assert parse("with strict on grace 5").grace_s == 5
+    assert parse("with strict on").is_strict
     assert parse("with topology demo strict on").topology.strict

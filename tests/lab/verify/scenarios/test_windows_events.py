@@ -57,10 +57,10 @@ def test_lost_path_is_logged_although_the_volume_has_just_been_moved(play):
     assert alarms(play("volumes 1", lines)) == [5121]
 
 
-def test_grace_time_0_turns_guests_off_as_soon_as_quorum_is_lost(play):
+def test_guests_are_turned_off_as_soon_as_quorum_is_lost(play):
     lines = "0 vm sql01 on node1; 5 kill node2; 5 kill node3; 12 restart node2; 12 restart node3"
 
-    play("grace 0", f"{lines}; expect restarts = 1")
+    play("nodes 3", f"{lines}; expect restarts = 1")
     play("grace 30", f"{lines}; expect restarts = 0")
 
 

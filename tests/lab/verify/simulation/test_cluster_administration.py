@@ -72,7 +72,7 @@ def test_cluster_that_cannot_start_names_the_node_with_the_vote():
 
 
 def test_pause_without_a_lease_is_explained_while_it_lasts_and_afterwards():
-    cluster = scenarios.lab(2)
+    cluster = scenarios.lab(2, timing=Timing(1.0, 5, grace_s=30.0))
     move(cluster, TWO)
     cluster.run(15.0)
 
