@@ -157,8 +157,26 @@ _TABLE = (
     Property(
         "ClusterGroupWaitDelay", 30, 0, 3600, "s", "how long groups wait for a preferred owner"
     ),
-    Property("RequestReplyTimeout", 60, 1, 3600, "s", "timeout for operator requests"),
-    Property("ShutdownTimeoutInMinutes", 20, 0, 1440, "min", "time allowed for guests to stop"),
+    Property(
+        "RequestReplyTimeout",
+        60,
+        1,
+        3600,
+        "s",
+        "not emulated: hvlab has its own timeouts",
+        has_effect=False,
+        unemulated=Unemulated("requests have fixed timeouts"),
+    ),
+    Property(
+        "ShutdownTimeoutInMinutes",
+        20,
+        0,
+        1440,
+        "min",
+        "not emulated: hvlab has its own timeouts",
+        has_effect=False,
+        unemulated=Unemulated("a shutdown has fixed timeouts"),
+    ),
     Property(
         "EnableSharedVolumes",
         "Disabled",

@@ -18,7 +18,6 @@ from protocol.names import NodeName
 from protocol.naming import name_key, resolve, same_name, spellings
 from protocol.suggestions import unknown_name_message
 from protocol.vm_settings.adapter_list import (
-    ADAPTER_SETTINGS,
     adapters_of,
     check_adapter,
     check_values,
@@ -28,7 +27,7 @@ from protocol.vm_settings.adapter_list import (
 )
 from protocol.vm_settings.adapters import Adapter, parse_mac
 from protocol.vm_settings.setting import Value
-from protocol.vm_settings.switches import EXTERNAL, SWITCH_SETTINGS, Switch
+from protocol.vm_settings.switches import EXTERNAL, HOST_ADAPTER_SETTINGS, SWITCH_SETTINGS, Switch
 
 SWITCHES_MAX = 64
 HOST_ADAPTERS_MAX = 32
@@ -271,7 +270,7 @@ class SetHostAdapterPlan(Operation[SetHostAdapter]):
                 new = _changed_host_adapter(old, dict(body.changes))
             except ValueError as error:
                 return Declined(ErrorCode.BAD_ADAPTER, str(error))
-            if refusal := unemulated.check(ADAPTER_SETTINGS, new, old):
+            if refusal := unemulated.check(HOST_ADAPTER_SETTINGS, new, old):
                 return refusal
             adapters[str(old.number)] = new
         if len(adapters) > HOST_ADAPTERS_MAX:

@@ -1,7 +1,7 @@
 """Group and resource settings under their Windows names: defaults, ranges and validation."""
 
 import enum
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
@@ -128,6 +128,16 @@ def validate_settings(
             return parsed
         validated[name] = parsed
     return validated
+
+
+def unused_by_configuration(settings: Mapping[str, object]) -> Iterator[str]:
+    """Yield a refusal for each value that would have no effect on a configuration resource."""
+    for name in ("CheckHeartbeat", "DefaultMoveType", "OfflineAction"):
+        if settings.get(name) not in (None, RESOURCE[name].default):
+            yield (
+                f"hvlab cannot apply {name} to a configuration resource, because that has no "
+                "guest: set it on the Virtual Machine resource."
+            )
 
 
 def _invalid_value(name: str, value: object, expected: str) -> Declined:

@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
-from coordinator import preconditions
+from coordinator import preconditions, unemulated
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
 from coordinator.groups.placement import Candidates
@@ -26,6 +26,7 @@ from coordinator.store.group_properties import (
     RESOURCE,
     OfflineAction,
     Value,
+    unused_by_configuration,
     validate_settings,
 )
 from coordinator.store.group_rows import (
@@ -200,6 +201,8 @@ class ConfigureResource(RequestPlan):
         )
         if isinstance(validated, Declined):
             return validated
+        if part == CONFIGURATION and (problem := next(unused_by_configuration(validated), None)):
+            return unemulated.refusal(problem)
         if "DefaultMoveType" in validated and (
             refusal := preconditions.require_feature(
                 core_state, Feature.MOVE_TYPES, "DefaultMoveType"

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 
-from coordinator import preconditions, properties
+from coordinator import preconditions, properties, unemulated
 from coordinator.eventlog.entries import LogEntry
 from coordinator.networks import host_networks
 from coordinator.requests import Declined, Request
@@ -41,7 +41,10 @@ class SetHostSettingsPlan(Operation[SetHostSettings]):
         node = core_state.cache.nodes.get(self.body.node)
         if node is None:
             return preconditions.unknown_node(core_state, self.body.node)
-        values = {**dict(node.settings), **self.body.changes}
+        stored = dict(node.settings)
+        if refusal := unemulated.check_values(HOST_SETTINGS, self.body.changes, stored):
+            return refusal
+        values = {**stored, **self.body.changes}
         if values.get("migrations_max", 1) != 1 and (
             refusal := preconditions.require_feature(core_state, Feature.CONCURRENT_MIGRATIONS)
         ):

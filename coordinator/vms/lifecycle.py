@@ -146,7 +146,7 @@ def _check_emulated(vm: VmRow) -> Declined | None:
     sizes = [disk.size_bytes for disk in vm.spec.disks]
     if unused := find_unused_option(vm.spec.workload, sizes):
         return unemulated.refusal(f"The {unused}.")
-    return vm_checks.check_emulated(vm.spec, vm.settings) or adapters.check_emulated(vm.spec)
+    return vm_checks.check_emulated(vm) or adapters.check_emulated(vm.spec)
 
 
 def _new_row(state: CoreState, body: CreateVm, spec: VmSpec, node: NodeName) -> VmRow:

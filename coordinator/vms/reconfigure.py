@@ -94,7 +94,7 @@ class SetVmPlan(Operation[SetVm]):
             or firmware.check_change(vm, row)
             or critical_error.check_change(core_state, body.changes)
             or _check_switch(core_state, vm, row)
-            or vm_checks.check_emulated(row.spec, row.settings, vm.settings)
+            or vm_checks.check_emulated(row, vm)
         )
         if refusal is not None:
             return refusal

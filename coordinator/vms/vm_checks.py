@@ -105,11 +105,11 @@ def check_settings(spec: VmSpec, settings: StoredSettings) -> Declined | None:
     return Declined(ErrorCode.BAD_SETTING, message)
 
 
-def check_emulated(
-    spec: VmSpec, settings: StoredSettings, old: StoredSettings | None = None
-) -> Declined | None:
+def check_emulated(vm: VmRow, old: VmRow | None = None) -> Declined | None:
     """Decline the settings of a new VM, or changes of `old`, that hvlab cannot apply."""
-    return unemulated.check(SETTINGS, settings, old, is_linux=spec.guest is not None)
+    values = vm.settings.values() | spec_values(vm.spec)
+    before = None if old is None else old.settings.values() | spec_values(old.spec)
+    return unemulated.check_values(SETTINGS, values, before, is_linux=vm.spec.guest is not None)
 
 
 def check_spec(state: CoreState, spec: VmSpec, *, stays_off: bool = False) -> Declined | None:

@@ -75,8 +75,6 @@ def init(
         find_topology(topology),
     )
     manifests = folders.write_folders(definition, folder, existing)
-    if unused := folders.unused_settings(definition):
-        typer.echo(f"not applied on real hosts: {'; '.join(unused)}", err=True)
     environment = folder / ADMIN / folders.ENVIRONMENT
     if as_json:
         hosts = [_row(manifest, folder / manifest.host) for manifest in manifests]

@@ -10,7 +10,7 @@ from cli.errors import UsageError
 from cli.io.runner import LiveRunner, run
 from cli.session import ApiUrl, CommonOptions, Json, examples
 from lab.commands.labs import find_api, print_json, progress_printer
-from lab.common.errors import LabError
+from lab.common.errors import LabError, NotEmulated
 from protocol.processors import PROCESSORS
 from protocol.units import parse_seconds, plural
 
@@ -164,6 +164,7 @@ def form(
     """
     from lab.containers.bootstrap import form_at
     from lab.topology.topology import find_topology
+    from lab.topology.unemulated import require_emulated
 
     url = LiveRunner(find_api).api_for(CommonOptions(api=api))
     try:
@@ -171,7 +172,13 @@ def form(
     except ValueError as exc:
         raise UsageError(f"--wait: {exc}") from exc
     note = progress_printer(as_json)
-    formed = run(form_at(url, find_topology(topology), note, wait_s, resume=resume))
+    definition = find_topology(topology)
+    require_emulated(definition)
+    if definition.condition.has_faults:
+        raise NotEmulated(
+            "condition: topology form injects no faults: remove witness_failed and failed_links"
+        )
+    formed = run(form_at(url, definition, note, wait_s, resume=resume))
     if as_json:
         print_json({"api": url, "formed": formed})
     else:

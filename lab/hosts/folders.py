@@ -19,9 +19,11 @@ from lab.hosts import certificates, command_lines
 from lab.hosts import manifest as files
 from lab.hosts.command_lines import EtcdAccess
 from lab.hosts.manifest import Manifest
+from lab.topology.fabric_support import HOSTS
 from lab.topology.hosts import ADMIN
 from lab.topology.san import witness_lun
 from lab.topology.topology import Topology
+from lab.topology.unemulated import require_emulated
 from protocol.io.atomic_file import replace_file
 from protocol.io.text_file import read_text_file
 from protocol.io.tls import CA_VARIABLE
@@ -49,6 +51,7 @@ class ExistingEtcd:
 def write_folders(topology: Topology, root: Path, existing: ExistingEtcd) -> list[Manifest]:
     """Write the folders under `root`, and return the hosts' manifests. Raises LabError."""
     _check(topology, existing)
+    require_emulated(topology, HOSTS)
     store = existing.access() if existing.urls else command_lines.own_etcd(topology)
     api = tuple(command_lines.api_urls(topology))
     manifests = [
@@ -65,23 +68,6 @@ def write_folders(topology: Topology, root: Path, existing: ExistingEtcd) -> lis
     except OSError as exc:
         raise LabError(f"cannot write the folders: {exc.filename}: {exc.strerror}") from exc
     return manifests
-
-
-def unused_settings(topology: Topology) -> list[str]:
-    """Return the settings of the topology that only a lab on one machine emulates."""
-    networks = topology.networks.values()
-    settings = {
-        "rate, delay, loss and classes of networks": any(
-            network.rate or network.delay or network.loss or network.classes for network in networks
-        ),
-        "NIC settings": any(isinstance(node.networks, Mapping) for node in topology.nodes.values()),
-        "clock": any(node.clock is not None for node in topology.nodes.values()),
-        "sites": bool(topology.sites),
-        "a failed witness or link": topology.condition.has_faults,
-        "relay": topology.relay,
-        "winrm": topology.winrm,
-    }
-    return [name for name, is_set in settings.items() if is_set]
 
 
 def _check(topology: Topology, existing: ExistingEtcd) -> None:

@@ -5,24 +5,24 @@ import sys
 from collections import defaultdict
 from pathlib import Path
 
-from lab.topology.fabric_support import FABRIC_NAMES, SETTINGS, Applied, Unsupported
+from lab.topology.fabric_support import SETTINGS, WAYS, Applied, Cell, Unsupported
 
-HEADER = f"| Setting | {' | '.join(f'`{name}`' for name in FABRIC_NAMES)} |\n"
+HEADER = f"| Setting | {' | '.join(WAYS)} |\n"
 
 
-def _cell(cell: Applied | Unsupported) -> str:
-    if isinstance(cell, Unsupported):
-        return f"**Refused:** {cell.reason}"
-    return f"{cell.how}; needs {', '.join(cell.modules)}" if cell.modules else cell.how
+def _cell(cell: Cell) -> str:
+    if isinstance(cell, Applied):
+        return f"{cell.how}; needs {', '.join(cell.modules)}" if cell.modules else cell.how
+    return f"{'**Refused:**' if isinstance(cell, Unsupported) else 'Descriptive:'} {cell.reason}"
 
 
 def render() -> str:
-    """Return the table. Settings that every fabric treats alike share a row."""
+    """Return the table. Settings that every way of running treats alike share a row."""
     titles: dict[tuple[str, ...], list[str]] = defaultdict(list)
     for setting in SETTINGS.values():
-        cells = tuple(_cell(setting.cells[name]) for name in FABRIC_NAMES)
+        cells = tuple(_cell(setting.cells[name]) for name in WAYS)
         titles[cells].append(setting.title)
-    lines = [HEADER, f"|---{'|---' * len(FABRIC_NAMES)}|\n"]
+    lines = [HEADER, f"|---{'|---' * len(WAYS)}|\n"]
     for cells, alike in titles.items():
         title = ", ".join(alike)
         lines.append(f"| {title[0].upper()}{title[1:]} | {' | '.join(cells)} |\n")

@@ -28,7 +28,8 @@ and hvlab cannot do the same. \
 Its default is accepted, and so is a value that asks for what hvlab does anyway. \
 Any other fails with `not-emulated` before anything changes, \
 and is a [gap](powershell.md#gaps) in a script. |
-| refused for Linux | It is refused for a Linux guest, and descriptive for a synthetic one, \
+| refused for Linux | It is refused for a Linux guest. \
+Unless it is also real, it is descriptive for a synthetic one, \
 which has no firmware or processor to show it. |
 
 The last table says [why each is refused](#why-settings-are-refused). Replica, Fibre Channel, GPUs,
@@ -50,11 +51,11 @@ _WHEN = {
 
 
 def _kind(setting: VmSetting) -> str:
-    if setting.has_effect:
-        return "real"
     if setting.unemulated is None:
-        return "descriptive"
-    return "refused for Linux" if setting.unemulated.only_linux else "refused"
+        return "real" if setting.has_effect else "descriptive"
+    if setting.unemulated.only_linux:
+        return "real, but refused for Linux" if setting.has_effect else "refused for Linux"
+    return "real" if setting.has_effect else "refused"
 
 
 def _cells(setting: VmSetting) -> dict[str, str]:

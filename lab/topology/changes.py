@@ -83,6 +83,7 @@ _KINDS = {
             "policies",
             "relay",
             "san added",
+            "san.bus",
             "san.chap",
             "san.luns.* added",
             "san.networks",

@@ -327,7 +327,7 @@ def nic(topology: "Topology", host: str, network: str) -> Nic:
 def addresses(topology: "Topology", network: str) -> dict[str, IPv4Address]:
     """Return each host's address on `network`: the configured one, or else the next free one.
 
-    The loopback fabric cannot assign these addresses and uses its own.
+    The loopback fabric uses its own addresses, and refuses configured ones.
     """
     hosts = hosts_on(topology, network)
     given = {host: nic_overrides(topology, host, network).address for host in hosts}

@@ -88,8 +88,8 @@ class San(Part):
     )
     bus: Literal["iSCSI", "SAS", "Fibre Channel"] = Field(
         default="iSCSI",
-        description="How the disks are attached. In the simulation, only iSCSI depends on "
-        "networks. A live lab always uses iSCSI.",
+        description="How the disks are attached. Only iSCSI depends on networks. The others are "
+        "for the simulation, and a live lab refuses them.",
         exclude_if=lambda bus: bus == "iSCSI",
     )
 

@@ -9,21 +9,28 @@ from lab.common.errors import NotEmulated
 from lab.topology.fabric_support import fabric_refusals
 from lab.topology.topology import Topology
 from protocol.vm_settings.adapter_list import ADAPTER_SETTINGS
+from protocol.vm_settings.host import HOST_SETTINGS
 from protocol.vm_settings.setting import unemulated_changes
 from protocol.vm_settings.table import SETTINGS
 from protocol.windows.personalities import Personality
 from protocol.workload import find_unused_option
 
+MEMBER_KEYS = {"weight", "switch_types", "uplinks", *HOST_SETTINGS}
+"""The keys of a node that are set through its cluster."""
 
-def require_emulated(topology: Topology, fabric: str, stored: Topology | None = None) -> None:
-    """Raise NotEmulated for the first such value that `stored` does not have already."""
-    known = set() if stored is None else set(_refusals(stored, fabric))
-    for refusal in _refusals(topology, fabric):
+
+def require_emulated(topology: Topology, way: str = "", stored: Topology | None = None) -> None:
+    """Raise NotEmulated for the first such value that `stored` does not have already.
+
+    Without a `way` of running, only the values count that none can apply.
+    """
+    known = set() if stored is None else set(_refusals(stored, way))
+    for refusal in _refusals(topology, way):
         if refusal not in known:
             raise NotEmulated(refusal)
 
 
-def _refusals(topology: Topology, fabric: str) -> Iterator[str]:
+def _refusals(topology: Topology, way: str) -> Iterator[str]:
     for name, vm in topology.vms.items():
         for message in unemulated_changes(SETTINGS, dict(vm), is_linux=vm.guest == "linux"):
             yield f"vms.{name}: {message}"
@@ -32,8 +39,28 @@ def _refusals(topology: Topology, fabric: str) -> Iterator[str]:
         for adapter in vm.adapters or ():
             for message in unemulated_changes(ADAPTER_SETTINGS, dict(adapter)):
                 yield f"vms.{name}.adapters: {message}"
+        if vm.configuration:
+            # Deferred: this loads much of the coordinator.
+            from coordinator.store.group_properties import unused_by_configuration
+
+            for message in unused_by_configuration(vm.configuration):
+                yield f"vms.{name}.configuration: {message}"
+    yield from _node_refusals(topology)
     yield from _property_refusals(topology)
-    yield from fabric_refusals(topology, fabric)
+    yield from fabric_refusals(topology, way)
+
+
+def _node_refusals(topology: Topology) -> Iterator[str]:
+    members = topology.members
+    for name, node in topology.nodes.items():
+        for message in unemulated_changes(HOST_SETTINGS, dict(node)):
+            yield f"nodes.{name}: {message}"
+        if members and name not in members:
+            for key in node.model_dump(include=MEMBER_KEYS, exclude_defaults=True):
+                yield (
+                    f"nodes.{name}.{key}: the cluster keeps this setting, and the node has no "
+                    "Failover Clustering: remove the key, and set it once the node has joined"
+                )
 
 
 def _property_refusals(topology: Topology) -> Iterator[str]:

@@ -1,6 +1,7 @@
 """The table of a node's Hyper-V settings."""
 
 from protocol.vm_settings.setting import Kind, VmSetting, When
+from protocol.vm_settings.unemulated import Unemulated
 
 MIGRATIONS_MAX = 16
 
@@ -17,7 +18,9 @@ def _setting(name: str, default: bool | int | str, label: str, help: str) -> VmS
 
 
 _SETTINGS = (
-    _setting("numa_spanning", True, "NUMA spanning", "Let VMs span physical NUMA nodes."),
+    _setting(
+        "numa_spanning", True, "NUMA spanning", "Let VMs span physical NUMA nodes. A node has one."
+    ),
     _setting(
         "enhanced_session_mode", False, "Enhanced session mode", "Allow enhanced session mode."
     ),
@@ -38,9 +41,16 @@ _SETTINGS = (
         "migration_performance",
         "TCPIP",
         "Performance option",
-        "How the node sends memory. SMB acts as TCPIP. Setting the cluster property "
+        "How the node sends memory. SMB is refused. Setting the cluster property "
         "MigrationCompression replaces it.",
-    )._replace(default=None, choices=("TCPIP", "Compression", "SMB"), has_effect=True),
+    )._replace(
+        default=None,
+        choices=("TCPIP", "Compression", "SMB"),
+        has_effect=True,
+        unemulated=Unemulated(
+            "a lab has no SMB", "choose TCPIP or Compression", lambda option: option != "SMB"
+        ),
+    ),
     _setting(
         "migration_enabled",
         True,
@@ -52,7 +62,10 @@ _SETTINGS = (
         "CredSSP",
         "Authentication protocol",
         "How live migrations are authenticated.",
-    )._replace(choices=("CredSSP", "Kerberos")),
+    )._replace(
+        choices=("CredSSP", "Kerberos"),
+        unemulated=Unemulated("a lab has no domain in which delegation could succeed or fail"),
+    ),
     _setting(
         "migration_any_network",
         False,

@@ -2,8 +2,9 @@
 
 from dataclasses import dataclass, replace
 
-from protocol.vm_settings.adapter_list import settings_of
+from protocol.vm_settings.adapter_list import ADAPTER_SETTINGS, settings_of
 from protocol.vm_settings.adapters import NO_SHAPING, Adapter, setting
+from protocol.vm_settings.unemulated import Unemulated
 
 EXTERNAL, INTERNAL, PRIVATE = SWITCH_TYPES = "External", "Internal", "Private"
 
@@ -70,6 +71,13 @@ class Switch:
 
 
 SWITCH_SETTINGS = settings_of(Switch, "Virtual Switch")
+
+_NO_TRAFFIC = Unemulated("a node's own adapter carries no traffic", "leave it untagged")
+HOST_ADAPTER_SETTINGS = ADAPTER_SETTINGS | {
+    "vlan_mode": ADAPTER_SETTINGS["vlan_mode"]._replace(unemulated=_NO_TRAFFIC),
+    "vlan_id": ADAPTER_SETTINGS["vlan_id"]._replace(unemulated=_NO_TRAFFIC),
+}
+"""The settings of the adapters that a node has on its switches."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -19,6 +19,7 @@ _NO_SCHEDULER = Unemulated("all VMs share this machine's processors on equal ter
 _PLAIN_PROCESSORS = Unemulated(
     "its processors are plain cores of one NUMA node, with a fixed set of features", only_linux=True
 )
+_NO_BALLOON = Unemulated("it has no balloon driver", "give it static memory", only_linux=True)
 
 
 def stored(default: _Value, label: str, help: str, changes: When, **more: Any) -> _Value:
@@ -86,7 +87,12 @@ class StoredSettings:
         50, "Memory priority", "the higher gets memory first", minimum=0, maximum=100
     )
     memory_demand: int = _dynamic(
-        0, "Memory demand", "what a synthetic guest asks for, if more than its memory in use"
+        0,
+        "Memory demand",
+        "what a synthetic guest asks for, if more than its memory in use",
+        kind=Kind.MEMORY,
+        maximum=_DYNAMIC_BYTES_MAX,
+        unemulated=_NO_BALLOON,
     )
     processor_count: int = stored(
         1,
@@ -549,10 +555,11 @@ SPEC_SETTINGS = (
         Kind.FLAG,
         False,
         "Dynamic memory",
-        "Start with its memory size, and then follow the guest's demand.",
+        "Start with its memory size, and then follow the guest's demand. Not for Linux guests.",
         When.OFF,
         page="Memory",
         has_effect=True,
+        unemulated=_NO_BALLOON,
     ),
     VmSetting(
         "switch",

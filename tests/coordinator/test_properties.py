@@ -23,7 +23,6 @@ RANGES = [
     ("QuorumArbitrationTimeMax", 1, 3600),
     ("QuorumGraceTime", 0, 3600),
     ("AddEvictDelay", 0, 600),
-    ("ShutdownTimeoutInMinutes", 0, 1440),
     ("ClusSvcRegroupOpeningTimeout", 0, 3600),
     ("ClusSvcRegroupPruningTimeout", 0, 3600),
 ]

@@ -6,8 +6,10 @@ import pytest
 
 from coordinator import unemulated
 from coordinator.networks.switch_plans import SetHostAdapter, SetSwitch
+from coordinator.resources.control import SetResource
 from coordinator.vms.adapters import AddAdapter, SetAdapter, check_emulated
 from coordinator.vms.create_request import CreateVm
+from coordinator.vms.host_settings import SetHostSettings
 from coordinator.vms.reconfigure import SetVm
 from coordinator.vms.transfers import ImportVm
 from protocol.names import Workload
@@ -47,6 +49,10 @@ def new_vm(adapter=None, **settings):
         (SetAdapter("vm", "1", (("acls", "Outbound Meter remote=ANY"),)), "acls"),
         (SetSwitch("a", "inner", (("default_flow_weight", 5),)), "default_flow_weight"),
         (SetHostAdapter("a", "inner", "1", (("bandwidth_weight", 5),)), "bandwidth_weight"),
+        (SetHostAdapter("a", "inner", "1", (("vlan_id", 999),)), "carries no traffic"),
+        (SetHostSettings("a", {"migration_performance": "SMB"}), "migration_performance 'SMB'"),
+        (SetHostSettings("a", {"migration_authentication": "Kerberos"}), "'Kerberos'"),
+        (SetResource("Virtual Machine Configuration vm", (("OfflineAction", 0),)), "OfflineAction"),
     ],
 )
 def test_value_is_refused_as_a_limit_of_the_lab_before_any_change(world, request_, named):
@@ -80,6 +86,16 @@ def test_imported_vm_keeps_refused_values_and_can_be_edited(world):
     accepted(world, SetVm("new", {"processor_weight": 100}))
 
 
+def test_node_keeps_a_refused_value_that_an_earlier_release_stored(world):
+    state = world.core.state
+    stored = replace(state.cache.nodes["a"], settings=(("migration_performance", "SMB"),))
+    state.cache.nodes["a"] = stored
+
+    accepted(world, SetHostSettings("a", {"migration_performance": "SMB", "migrations_max": 3}))
+
+    assert world.node("a")["migration_performance"] == "SMB"
+
+
 def test_adapter_with_a_refused_value_can_be_edited_in_other_fields():
     old = replace(spec(), adapters=(Adapter(dhcp_guard=True),))
     edited = replace(spec(), adapters=(Adapter(dhcp_guard=True, vlan_id=7),))
@@ -93,7 +109,5 @@ def test_adapter_with_a_refused_value_can_be_edited_in_other_fields():
     [{"secure_boot": True}, {"boot_order": "Network:1"}, {"nested_virtualization": True}],
 )
 def test_firmware_and_processor_features_are_refused_only_for_a_linux_guest(values):
-    settings = StoredSettings(**values)
-
-    assert unemulated.check(SETTINGS, settings) is None
-    assert unemulated.check(SETTINGS, settings, is_linux=True).code == "not-emulated"
+    assert unemulated.check_values(SETTINGS, values, None) is None
+    assert unemulated.check_values(SETTINGS, values, None, is_linux=True).code == "not-emulated"

@@ -19,6 +19,18 @@ EXAMPLES = {
     },
     "winrm": {"winrm": True},
     "kvm": {"accelerator": "kvm"},
+    "address": {"nodes": {"n1": {"networks": {"lan": {"address": "10.0.1.77"}}}}},
+    "relay": {"relay": True},
+    "faults": {"condition": {"failed_links": {"n1": ["lan"]}}},
+    "clock": {"nodes": {"n1": {"clock": 1.01}}},
+    "isos": {"isos": {r"C:\setup.iso": None}},
+    "drives": {"nodes": {"n1": {"drives": ["D"]}}},
+    "service": {
+        "nodes": {"n1": {"switches": ["external"]}},
+        "vms": {"web": {"memory": "8MiB", "switch": "external", "workload": "service"}},
+    },
+    "ports": {"vms": {"web": {"memory": "128MiB", "guest": "linux", "ports": [81]}}},
+    "bus": {"san": {"luns": [{"name": "a", "size": "1GiB"}], "bus": "Fibre Channel"}},
 }
 
 
@@ -32,11 +44,11 @@ def document(name, network=None, nodes=None, **more):
     }
 
 
-def cells(kind, marks=lambda _fabric: ()):
-    """Return the table's cells of this kind, as the parameters `setting` and `fabric`."""
+def cells(kind, marks=lambda _fabric: (), ways=FABRIC_NAMES):
+    """Return the cells of this kind that have an example, as the parameters `setting` and `way`."""
     return [
-        pytest.param(name, fabric, marks=marks(fabric))
-        for name, setting in SETTINGS.items()
-        for fabric in FABRIC_NAMES
-        if isinstance(setting.cells[fabric], kind)
+        pytest.param(name, way, marks=marks(way))
+        for name in EXAMPLES
+        for way in ways
+        if isinstance(SETTINGS[name].cells[way], kind)
     ]

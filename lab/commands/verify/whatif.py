@@ -58,6 +58,7 @@ def whatif(
     add --skip maintenance --skip site.
     """
     from lab.topology.topology import find_topology
+    from lab.topology.unemulated import require_emulated
     from lab.verify.scenarios.results import EXIT_CODES
     from lab.windows.whatif import report, summary
     from lab.windows.whatif.answers import answer_cases, overall_verdict
@@ -73,6 +74,7 @@ def whatif(
         raise UsageError("--script needs one --case, and no --json: that has each case's script")
     check_folders(html)
     lab = find_topology(topology)
+    require_emulated(lab)
     cases = cases_of(lab, names or (), skip or ())
     source = str(Path(topology).absolute()) if Path(topology).is_file() else topology
     progress_printer(as_json or script)(f"{lab.name}: simulating {plural(len(cases), 'case')}")

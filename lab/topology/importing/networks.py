@@ -145,7 +145,8 @@ def storage_networks(
         return [key for name, key in networks.keys.items() if name in iscsi]
     if direct_bus(cluster):
         shown = " and ".join(sorted(buses))
-        report.add("SAN", f"a live lab replaces {shown} by iSCSI on all networks")
+        message = f"only whatif has {shown}: for a live lab, remove san.bus to get iSCSI"
+        report.add("SAN", message)
     else:
         message = "its networks are unknown or differ between nodes, so the lab has it on all"
         report.add("SAN", message, Unknown.STORAGE_PATHS)

@@ -7,7 +7,7 @@ from typing import Any
 from lab.topology.condition import Unknown
 from lab.topology.importing.collected import Settings, as_word
 from protocol.naming import escape_controls
-from protocol.vm_settings.setting import Kind, VmSetting
+from protocol.vm_settings.setting import Kind, VmSetting, unemulated_changes
 
 SUBJECTS_SHOWN = 5
 _TYPES = {Kind.FLAG: bool, Kind.NUMBER: int, Kind.MEMORY: int, Kind.TEXT: str, Kind.CHOICE: str}
@@ -80,7 +80,7 @@ class Report:
                 continue
             elif not _is_valid(setting, value):
                 self.add(subject, f"{name} {value!r:.40} is skipped: expected {setting.expected}")
-            elif setting.unemulated and setting.unemulated.refusal(name, value):
+            elif setting.unemulated and any(unemulated_changes(table, {name: value})):
                 self.add(subject, f"{name} {value!r:.40} is skipped: {setting.unemulated.reason}")
             else:
                 carried[setting.name] = value

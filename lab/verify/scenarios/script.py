@@ -15,6 +15,7 @@ from pathlib import Path
 from lab.common.errors import TopologyError
 from lab.topology.san import volume_names
 from lab.topology.topology import Topology, find_topology
+from lab.topology.unemulated import require_emulated
 from lab.verify.scenarios.aliases import standard_form, standard_setting
 from lab.verify.scenarios.expectations import Expectation, parse_expectation
 from lab.verify.scenarios.live_commands import is_live_command
@@ -311,9 +312,11 @@ def parse(text: str, folder: Path = Path(), topology: Topology | None = None) ->
 
 def _load_topology(name: str, folder: Path) -> Topology:
     try:
-        return find_topology(name, folder)
+        topology = find_topology(name, folder)
     except TopologyError as exc:
         raise ValueError(str(exc)) from exc
+    require_emulated(topology)
+    return topology
 
 
 def parse_line(when: str, rest: str, number: int = 1) -> Line:

@@ -5,6 +5,7 @@ import re
 import pytest
 
 from protocol.vm_settings.adapter_list import ADAPTER_SETTINGS
+from protocol.vm_settings.host import HOST_SETTINGS
 from protocol.vm_settings.switches import SWITCH_SETTINGS
 from protocol.vm_settings.table import SETTINGS
 from tests.live.recordings import RECORDINGS
@@ -154,7 +155,7 @@ def test_what_is_refused_binds_and_fails_by_name(ps, call, named):
 
 
 def test_script_check_knows_the_settings_whose_values_are_refused(ps):
-    table = SETTINGS | ADAPTER_SETTINGS | SWITCH_SETTINGS
+    table = SETTINGS | ADAPTER_SETTINGS | SWITCH_SETTINGS | HOST_SETTINGS
     for row in descendants(read_rows(ps, "Hyper-V")):
         setting = table.get(row["Options"].get("setting"))
         is_own_folder_accepted = row["Name"] == "SnapshotFileLocation"

@@ -253,7 +253,6 @@ def test_switches_adapters_and_host_settings(mirror, ui):
     ui.action("Hyper-V Settings")
     ui.tick("NUMA spanning")
     fill(ui, "Simultaneous live migrations", "3")
-    ui.choose("Authentication protocol", "Kerberos")
     fill(ui, "Resource metering interval", "24")
     mirror.check("-Hours 24", "OK")
     ui.action("Virtual Switch Manager")

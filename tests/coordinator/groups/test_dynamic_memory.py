@@ -199,16 +199,25 @@ def test_saved_vm_resumes_with_what_it_was_assigned():
     assert (placement(world, "web"), assigned(world, "web")) == (["Online@a"], [64])
 
 
-def test_linux_guest_keeps_its_startup_memory():
+def test_linux_guest_is_refused_dynamic_memory_but_keeps_what_an_earlier_release_stored():
     world = formed()
     for agent in world.core.state.agents:
         agent.hello = replace(agent.hello, linux_problem="")
     linux = replace(DYNAMIC, guest=LinuxGuest(), workload=LINUX_WORKLOAD, memory_in_use=0)
-    accepted(world, CreateVm("web", linux, "a", True, settings=LIMITS))
+    creation = CreateVm("web", linux, "a", False, settings=LIMITS)
+    assert refusal(world, creation).code == "not-emulated"
+    accepted(world, replace(creation, spec=replace(linux, dynamic_memory=False)))
+    assert refusal(world, SetVm("web", {"dynamic_memory": True})).code == "not-emulated"
+    assert refusal(world, SetVm("web", {"memory_demand": 500 * MIB})).code == "not-emulated"
+    vms = world.core.state.cache.vms
+    vms["web"] = replace(vms["web"], spec=replace(vms["web"].spec, dynamic_memory=True))
 
-    demand(world, "web", 500)
+    accepted(world, SetVm("web", {"notes": "edited"}))
+    accepted(world, StartVm("web"))
 
-    assert (assigned(world, "web"), world.vm("web")["memory_status"]) == ([256], "")
+    assert world.vm("web")["dynamic_memory"]
+    assert assigned(world, "web") == [256]
+    assert world.vm("web")["memory_status"] == ""
 
 
 @pytest.mark.parametrize(

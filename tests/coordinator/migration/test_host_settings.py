@@ -113,7 +113,6 @@ def test_limit_above_one_needs_2012():
     [
         ("2012", "Compression", Compress.AUTO),
         ("2012r2", "TCPIP", Compress.OFF),
-        ("2012r2", "SMB", Compress.OFF),
     ],
 )
 def test_performance_option_of_the_source_decides(personality, option, compress):

@@ -254,8 +254,8 @@ def host_side(world):
 
 
 def test_adapters_of_a_node_and_the_type_of_their_switch_follow_each_other(world):
-    do(world, SetHostAdapter("b", "lan", None, given(name="csv", vlan_id=7)))
-    assert host_side(world) == ("External", [("lan", 0), ("csv", 7)])
+    do(world, SetHostAdapter("b", "lan", None, given(name="csv")))
+    assert host_side(world) == ("External", [("lan", 0), ("csv", 0)])
     do(world, SetSwitch("b", "lan", given(type="Private")))
     assert host_side(world) == ("Private", [])
     do(world, SetHostAdapter("b", "lan", None, given(name="new")))

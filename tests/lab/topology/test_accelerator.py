@@ -3,7 +3,7 @@
 import pytest
 
 from lab.common.errors import LabError, TopologyError
-from lab.containers.compose_file import document
+from lab.containers.complete_file import compose_text
 from lab.deploy.launch import Programs
 from lab.net.fabric.layout import Ports
 from lab.net.loopback.fabric import lay_out
@@ -49,4 +49,4 @@ def test_change_needs_a_start_and_naming_the_default_is_none():
 
 def test_containers_refuse_kvm():
     with pytest.raises(LabError, match="KVM"):
-        document(parse_topology(LAB + "accelerator: kvm"))
+        compose_text(parse_topology(LAB + "accelerator: kvm"), "lab.yaml")

@@ -7,12 +7,12 @@ from lab.topology.topology import parse_topology
 from lab.topology.unemulated import require_emulated
 
 
-def topology(more="", lan=""):
+def topology(more="", lan="", node2=""):
     text = f"""\
 name: lab
 personality: "2019"
 networks: {{lan: {{subnet: 10.0.1.0/24, gateway: true, {lan}}}}}
-nodes: {{node1: {{memory: 1GiB}}}}
+nodes: {{node1: {{memory: 1GiB}}, node2: {{{node2}}}}}
 {more}
 """
     return parse_topology(text, "lab.yaml")
@@ -27,6 +27,11 @@ nodes: {{node1: {{memory: 1GiB}}}}
         ({"more": "vms: {a: {memory: 128MiB, guest: linux, com1_path: p}}"}, "com1_path"),
         ({"more": "properties: {CrossSubnetDelay: 3000}"}, "SameSubnetDelay"),
         ({"lan": "mtu: 9000"}, "netns"),
+        ({"more": "vms: {a: {memory: 128MiB, guest: linux, dynamic_memory: true}}"}, "balloon"),
+        ({"more": "vms: {a: {memory: 1MiB, configuration: {OfflineAction: 0}}}"}, "OfflineAction"),
+        ({"more": "san: {bus: SAS, luns: [{name: a, size: 1GiB}]}"}, "san.bus"),
+        ({"node2": "migration_performance: SMB"}, "nodes.node2.*SMB"),
+        ({"node2": "failover_clustering: false, weight: 0"}, "nodes.node2.weight"),
     ],
 )
 def test_value_is_refused_unless_the_lab_has_it_already(edit, named):

@@ -25,7 +25,7 @@ networks:
 migration_networks: {order: [fast], exclude: [lan]}
 nodes:
   ContosoB: {memory: 256GiB, switches: [Contoso LAN, lab], switch_types: {lab: Private},
-    processor: Xeon 5600, migration_networks: 172.20.1.7/32=5, migration_performance: SMB}
+    processor: Xeon 5600, migration_networks: 172.20.1.7/32=5, migration_performance: TCPIP}
   ContosoA: {memory: 128GiB, switches: [Contoso LAN], weight: 0, personality: 2025}
 san:
   luns:

@@ -95,6 +95,10 @@ def with_vms(ps):
         ("Set-VM first -Notes changed -NewVMName second", "vm-exists"),
         ("Set-VM first -MemoryStartupBytes 1TB -NewVMName third", "too-large"),
         ("Set-VMHost -NumaSpanningEnabled $false -MacAddressMinimum 00155DFFFFFF", "bad-mac"),
+        (
+            "Set-VMHost -NumaSpanningEnabled 0 -VirtualMachineMigrationPerformanceOption SMB",
+            "not-emulated",
+        ),
         (r"Set-VMHost -NumaSpanningEnabled 0 -VirtualMachinePath C:\$('x' * 5000)", "bad-request"),
         (r"New-VM third 4MB -NewVHDPath C:\first.vhdx -NewVHDSizeBytes 8MB", "file-exists"),
         (r"New-VM first 4MB -NewVHDPath C:\first.vhdx -NewVHDSizeBytes 8MB", "vm-exists"),

@@ -82,7 +82,6 @@ def test_unknown_names_are_errors_with_a_hint(ps):
         ("(Get-VMHost).FibreChannelWwnn", "FibreChannelWwnn"),
         ("Get-VMHost node2 | Select-Object FibreChannelWwnn", "FibreChannelWwnn"),
         ("Set-VMProcessor vm1 -ResourcePoolName Gold", "ResourcePoolName"),
-        ("Set-VMHost -VirtualMachineMigrationPerformanceOption SMB", "SMB"),
         ("Get-VM vm1 | Set-VMFirmware -EnableSecureBoot Off", "firmware"),
         ("Start-VM vm1", "already"),
     ],

@@ -114,12 +114,12 @@ def test_nodes_virtual_adapters_are_the_same_in_both_modules(ps):
     assert ps("""
         $null = New-VMSwitch inner -SwitchType Internal
         $nic = Add-VMNetworkAdapter -ManagementOS -Name csv -SwitchName lan -Passthru
-        Set-VMNetworkAdapterVlan -ManagementOS -VMNetworkAdapterName csv -Access -VlanId 7
+        Set-VMNetworkAdapterVlan -ManagementOS -VMNetworkAdapterName csv -Untagged
         $nic.VlanSetting.AccessVlanId; (Get-NetAdapter | ? DeviceID -eq $nic.DeviceId).Name
         (Get-VMNetworkAdapter -All).Name -join ','
         $nic | Remove-VMNetworkAdapter; Remove-VMSwitch inner -Force
         (Get-NetAdapter).Name -join ','; @(Get-NetAdapter -Physical; Get-NetIPAddress).Count
-    """) == [7, "vEthernet (csv)", "inner,lan,csv,Network Adapter", "management,vEthernet (lan)", 2]
+    """) == [0, "vEthernet (csv)", "inner,lan,csv,Network Adapter", "management,vEthernet (lan)", 2]
     assert ps.one("Get-VMNetworkAdapter -ManagementOS")["IsManagementOs"] is True
 
 

@@ -26,7 +26,6 @@ public abstract class SetVMHostBody : HostCmdlet
     public string VirtualMachinePath { get; set; }
     public string VirtualHardDiskPath { get; set; }
     public uint? MaximumVirtualMachineMigrations { get; set; }
-    public VMMigrationPerformance? VirtualMachineMigrationPerformanceOption { get; set; }
     public string MacAddressMinimum { get; set; }
     public string MacAddressMaximum { get; set; }
 
@@ -42,8 +41,6 @@ public abstract class SetVMHostBody : HostCmdlet
         if (macRange != null) computer.Cluster.Check("PATCH", $"/nodes/{computer.Name}/mac-range", macRange);
         if (paths != null) computer.Cluster.Check("PATCH", $"/nodes/{computer.Name}/default-paths", paths);
         if (settings.Count > 0) computer.Cluster.Patch($"/nodes/{computer.Name}/settings", settings);
-        if (VirtualMachineMigrationPerformanceOption == VMMigrationPerformance.SMB)
-            Unmodelled.Ignore(this, "-VirtualMachineMigrationPerformanceOption SMB is stored, but hvlab migrates over TCP, without compression.");
         if (macRange != null) computer.Cluster.Patch($"/nodes/{computer.Name}/mac-range", macRange);
         if (paths != null) computer.Cluster.Patch($"/nodes/{computer.Name}/default-paths", paths);
         PassThrough(new VMHost(computer));
