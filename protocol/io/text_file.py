@@ -1,6 +1,6 @@
 """Reads the text files and the piped input that users write, whichever editor saved them.
 
-Accepts UTF-8 and UTF-16, with or without a byte order mark, and Windows-1252, with any line ending.
+Accepts UTF-8, and UTF-16 with a byte order mark, with any line ending. No code page is guessed.
 Every failure is an OSError whose `strerror` names the cause.
 """
 
@@ -16,30 +16,12 @@ from protocol.units import MIB, exact_size
 LINE_CHARS_MAX = MIB
 """The limit for one line of piped input."""
 
-_FALLBACK = "hvlab-windows-1252"
-_NOT_TEXT = "it is not UTF-8 text, nor UTF-16 or Windows-1252: save it as UTF-8"
+_NOT_TEXT = "it is not UTF-8 text, nor UTF-16 with a byte order mark: save it as UTF-8"
 
 
-def _decode_as_windows_1252(error: UnicodeError) -> tuple[str, int]:
-    """Decode the bytes that are not valid UTF-8. Errors in UTF-16 remain errors."""
-    if not isinstance(error, UnicodeDecodeError) or error.encoding != "utf-8":
-        raise error
-    return error.object[error.start : error.end].decode("cp1252"), error.end
-
-
-codecs.register_error(_FALLBACK, _decode_as_windows_1252)
-
-
-def _detect_encoding(start: bytes) -> str:
-    """Return the encoding of text that begins with `start`.
-
-    UTF-16 without a byte order mark is recognised by the zero half of its first character.
-    """
-    if start.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
-        return "utf-16"
-    if start[:1] == b"\0":
-        return "utf-16-be"
-    return "utf-16-le" if start[1:2] == b"\0" else "utf-8-sig"
+def _encoding_of(start: bytes | bytearray) -> str:
+    is_marked = start.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+    return "utf-16" if is_marked else "utf-8-sig"
 
 
 def read_text_file(path: Path, bytes_max: int) -> str:
@@ -59,10 +41,11 @@ def read_text_file(path: Path, bytes_max: int) -> str:
 def decode_text(content: bytes | bytearray) -> str:
     """Return a file's content as text, with `\\n` as the line ending."""
     try:
-        text = content.decode(_detect_encoding(bytes(content[:2])), _FALLBACK)
+        text = content.decode(_encoding_of(content))
     except UnicodeError as exc:
         raise OSError(errno.EILSEQ, _NOT_TEXT) from exc
-    if text.startswith("\0"):  # UTF-32, or binary data
+    # UTF-16 without its mark, UTF-32 or binary data. A crash may leave zeros at a journal's end.
+    if "\0" in (text.rstrip("\0") or text):
         raise OSError(errno.EILSEQ, _NOT_TEXT)
     return text.replace("\r\n", "\n").replace("\r", "\n")
 
@@ -75,11 +58,11 @@ def read_input_line(stream: TextIO) -> str:
     if (
         isinstance(stream, io.TextIOWrapper)
         and isinstance(stream.buffer, io.BufferedReader)
-        and stream.errors != _FALLBACK
+        and stream.encoding not in ("utf-16", "utf-8-sig")
         and not stream.isatty()
     ):
-        encoding = _detect_encoding(stream.buffer.peek(2))
-        stream.reconfigure(encoding=encoding, errors=_FALLBACK, newline=None)
+        encoding = _encoding_of(stream.buffer.peek(2))
+        stream.reconfigure(encoding=encoding, errors="strict", newline=None)
     try:
         line = stream.readline(LINE_CHARS_MAX + 1)
     except UnicodeError as exc:

@@ -151,7 +151,7 @@ def test_windows_powershell_forms_give_the_same_result(convert, data, change):
     assert convert(_rewritten(data, change)) == convert(data)
 
 
-@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "utf-16-le"])
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
 def test_encodings_give_the_same_result(convert, data, encoding):
     assert convert(data, encoding) == convert(data)
 

@@ -6,7 +6,7 @@ import pytest
 from protocol.io.text_file import LINE_CHARS_MAX, read_input_line, read_text_file
 
 TEXT = "# Zürich – 5 €\nstatus\n"
-ENCODINGS = ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "cp1252"]
+ENCODINGS = ["utf-8", "utf-8-sig", "utf-16"]
 
 
 @pytest.mark.parametrize("newline", ["\n", "\r\n", "\r"])
@@ -25,11 +25,23 @@ def test_file_without_a_size_is_cut_off_at_the_limit():
         read_text_file(Path("/dev/zero"), 1024)
 
 
-@pytest.mark.parametrize("content", [b"ab\x81", TEXT.encode("utf-32"), bytes(64)])
-def test_undecodable_content_is_refused(tmp_path, content):
-    (tmp_path / "file").write_bytes(content)
+@pytest.mark.parametrize(
+    "content",
+    [
+        "База\n".encode("cp1251"),
+        *(TEXT.encode(encoding) for encoding in ("cp1252", "utf-32")),
+        *("status\n".encode(encoding) for encoding in ("utf-16-le", "utf-16-be")),
+        bytes(64),
+    ],
+)
+def test_text_whose_encoding_would_be_a_guess_is_refused(tmp_path, content):
+    path = tmp_path / "file"
+    path.write_bytes(content)
+
     with pytest.raises(OSError, match="save it as UTF-8"):
-        read_text_file(tmp_path / "file", 1024)
+        read_text_file(path, 1024)
+    with path.open(encoding="ascii") as stream, pytest.raises(OSError, match="save it as UTF-8"):
+        read_input_line(stream)
 
 
 def test_line_is_returned_while_the_pipe_stays_open():

@@ -29,7 +29,7 @@ def test_a_new_secret_is_private_random_and_never_overwritten(tmp_path):
     assert sorted(tmp_path.iterdir()) == [first, other]
 
 
-@pytest.mark.parametrize("encoding", ["ascii", "utf-8-sig", "utf-16", "utf-16-le"])
+@pytest.mark.parametrize("encoding", ["ascii", "utf-8-sig", "utf-16"])
 @pytest.mark.parametrize("form", ["{}", "{}\r\n", "\n  {} \t\n\n"])
 def test_secret_gives_same_keys_in_any_encoding_and_padding(tmp_path, encoding, form):
     path = write(tmp_path, form.format(TEXT).encode(encoding), 0o400)
