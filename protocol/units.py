@@ -7,7 +7,9 @@ that parses back to the same value.
 
 import math
 import re
+from collections.abc import Mapping
 from fractions import Fraction
+from typing import Any
 
 MIB = 2**20
 MB = 10**6
@@ -50,8 +52,56 @@ DURATION_SCHEMA_PATTERN = r"^[0-9.]+\s*([uµμmM]?[sS]|sec|min)$"
 
 NO_VALUE = "-"
 
+_SMALL_NUMBER = re.compile(r"0*[1-9][0-9]{0,5}(\.[0-9]+)?")
+"""As bytes, this is less than a megabyte. Programs that count in bytes pass larger numbers."""
+
+_BYTE_FIELDS = (
+    *("memory", "memory_in_use", "memory_minimum", "memory_maximum", "memory_demand"),
+    *(
+        "memory_per_numa_node",
+        "low_mmio_space",
+        "high_mmio_space",
+        "disks",
+        "size",
+        "delta",
+        "rate",
+    ),
+)
+
+
+def check_size_unit(value: object) -> None:
+    """Raise ValueError for a number without a unit that is implausible as bytes."""
+    if _SMALL_NUMBER.fullmatch(text := str(value).strip()):
+        raise ValueError(
+            f"the size {text} has no unit: write {text}MiB or {text}GiB, or {text}B for bytes"
+        )
+
+
+def require_units(fields: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a request's fields with each implausible number as text, which the API refuses.
+
+    It takes a JSON number as bytes or seconds, whereas a user may have forgotten the unit.
+    """
+
+    def as_typed(key: str, value: Any) -> Any:
+        if isinstance(value, list):
+            return [as_typed(key, entry) for entry in value]
+        if type(value) not in (int, float):
+            return value
+        if key == "downtime":
+            return str(value) if value >= 1 else value
+        return str(value) if key in _BYTE_FIELDS and _SMALL_NUMBER.fullmatch(str(value)) else value
+
+    return {key: as_typed(key, value) for key, value in fields.items()}
+
 
 def parse_size(text: str, block_bytes: int = 1) -> int:
+    """Parse a size that a user has typed: like `parse_bytes`, but a small one needs a unit."""
+    check_size_unit(text)
+    return parse_bytes(text, block_bytes)
+
+
+def parse_bytes(text: str, block_bytes: int = 1) -> int:
     """Parse `1GiB`, `1G`, `50MB` or `4096` into bytes. Raises ValueError with the expected form.
 
     A size in decimal units or with a fraction, such as `1GB` or `1.3G`, is rounded up to a multiple
@@ -61,7 +111,7 @@ def parse_size(text: str, block_bytes: int = 1) -> int:
     number, unit = _split(text)
     unit_bytes = _size_unit(unit)
     if number is None or unit_bytes is None:
-        raise ValueError(f"{invalid}: expected a value such as 1GiB, 512MiB, 50MB or 4096 (bytes)")
+        raise ValueError(f"{invalid}: expected a value such as 1GiB, 512MiB, 50MB or 4096B")
     size = number * unit_bytes
     is_approximate = unit_bytes % 1000 == 0 or (unit_bytes > 1 and number.denominator != 1)
     if block_bytes > 1 and is_approximate and size > 0:
@@ -78,6 +128,8 @@ def parse_rate(text: str, *, of_link: bool = False) -> int:
     The rate of a link needs a full unit, because `1G` could mean bits or bytes there.
     """
     invalid = f"invalid rate {text!r}"
+    if not of_link and _SMALL_NUMBER.fullmatch(bare := text.strip()):
+        raise ValueError(f"the rate {bare} has no unit: write {bare}MB/s, or {bare}B/s for bytes")
     number, unit = _split(text)
     amount = re.sub(r"(/s|/sec|(?<=[bB])ps)$", "", unit)
     bits = re.fullmatch(r"([kmg]?)bits?", unit.lower().partition("/")[0]) or re.fullmatch(
@@ -131,7 +183,7 @@ def _check_range(size_bytes: Fraction, invalid: str) -> None:
 
 
 def exact_size(size_bytes: int) -> str:
-    """Return the shortest text that `parse_size` reads back as `size_bytes`."""
+    """Return the shortest text that `parse_bytes` reads back as `size_bytes`."""
     for unit in ("TiB", "GiB", "TB", "MiB", "GB", "MB", "KiB", "kB"):
         if size_bytes and size_bytes % SIZE_UNITS[unit] == 0:
             return f"{size_bytes // SIZE_UNITS[unit]}{unit}"

@@ -7,7 +7,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from protocol.names import PAGE_BYTES, Fill, VmSpec, Workload, WorkloadPart
-from protocol.units import BYTES_MAX, exact_size, parse_rate, parse_size
+from protocol.units import BYTES_MAX, exact_size, parse_bytes, parse_rate
 
 DISK_WORKLOADS = ("ledger", "database")
 """The workloads that need a virtual disk."""
@@ -92,7 +92,7 @@ def _parse_single(text: str) -> Workload:
     rate = _parse_workload_rate(name, settings["rate"], block) if "rate" in settings else 0
     if "rate" in settings and name not in PASSIVE_WORKLOADS:
         rate = max(rate, _RATE_MIN_BYTES_PER_S)
-    return Workload(name, rate, parse_size(settings["set"]) if "set" in settings else 0, block)
+    return Workload(name, rate, parse_bytes(settings["set"]) if "set" in settings else 0, block)
 
 
 def part_names(text: str) -> list[str]:
@@ -154,7 +154,7 @@ def _parse_block_size(name: str, settings: dict[str, str]) -> int:
     if name not in _BLOCKS or _BLOCKS[name][0] not in settings:
         return 0
     key = _BLOCKS[name][0]
-    block = parse_size(settings[key])
+    block = parse_bytes(settings[key])
     if problem := _check_block_size(name, block):
         raise ValueError(f"invalid setting {key}={settings[key]}: {problem}")
     return block
@@ -202,6 +202,12 @@ def find_unused_option(workload: Workload, disks_bytes: Sequence[int] = ()) -> s
         writer = format_workload(replace(workload, name="uniform"))
         remedy = writer if workload.name == "idle" else f"service+{writer}"
         return f"workload {workload.name} has no write rate and no working set: use {remedy}"
+    for part in workload.parts:
+        if 0 < part.set_bytes < PAGE_BYTES:
+            return (
+                f"workload {part.name} has a set of only {part.set_bytes} bytes, less than a page: "
+                f"give it a unit, as in set={part.set_bytes}MiB"
+            )
     last = workload.parts[-1]
     if last.name == "database" and disks_bytes:
         room_bytes = disks_bytes[0] - LOG_BLOCKS * block_bytes(last)

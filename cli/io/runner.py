@@ -27,6 +27,7 @@ from cli.errors import (
     InternalError,
     Interrupted,
     Unreachable,
+    UsageError,
     error_json,
 )
 from cli.io.client import Client
@@ -35,7 +36,7 @@ from cli.io.event_loop import run as run
 from cli.io.session import POLL_INTERVAL_S, FindTraffic, LiveSession
 from cli.io.terminal import Terminal
 from cli.mistakes.calls import is_malformed
-from cli.mistakes.doubts import doubts
+from cli.mistakes.doubts import misread_option
 from cli.mistakes.help_words import move_leading_help, respell_help
 from cli.pwsh.options import ShellOptions
 from cli.session import Command, CommonOptions
@@ -192,28 +193,26 @@ def _command_group(app: typer.Typer, _thread: int) -> typer.core.TyperGroup:
 def invoke(program: Program, args: Sequence[str], runner: LiveRunner) -> int:
     """Run one command line and return its exit code. Errors are printed without a traceback."""
     runner.select_cluster("")  # a batch reuses the runner, and --cluster applies to one line
-    warnings: list[str] = []
     accepting = ACCEPTS_ANY_RELEASE.set(_is_for_upgrade(args))
     try:
         args = move_leading_help(args)
         command = _command_group(program(args[0] if args else ""), threading.get_ident())
         args = respell_help(command, args)
-        warnings = doubts(command, args)
+        if problem := misread_option(command, args):
+            raise UsageError(problem)
         try:
             code = command(args=list(args), prog_name="hvlab", standalone_mode=False, obj=runner)
         except typer.exceptions.TyperException as exc:
             lines = _corrections(program, args, runner) if is_malformed(command, args) else []
-            return _report_error(runner, args, ParseError(exc, args, lines), EXIT_USAGE, warnings)
+            return _report_error(runner, args, ParseError(exc, args, lines), EXIT_USAGE)
         # Typer's exit code for Ctrl-C is not one of hvlab's documented codes.
         if code == INTERRUPTED:
             return _report_error(runner, args, Interrupted(STOPPED), EXIT_FAILED)
-        for warning in [] if "--json" in args else warnings:
-            runner.stderr.print(f"hvlab: warning: {warning}", soft_wrap=True)
         return int(code or 0)
     except KeyboardInterrupt:  # while the command's modules were imported
         return _report_error(runner, args, Interrupted(STOPPED), EXIT_FAILED)
     except LabError as exc:
-        return _report_error(runner, args, exc, exc.exit_code, warnings)
+        return _report_error(runner, args, exc, exc.exit_code)
     except Exception as exc:
         if os.environ.get("HVLAB_DEBUG"):
             traceback.print_exc()
@@ -266,15 +265,12 @@ class ParseError(CliError):
         super().__init__(f"{message or 'missing command'}: {remedy}")
 
 
-def _report_error(
-    runner: LiveRunner, args: Sequence[str], error: Exception, code: int, hints: Sequence[str] = ()
-) -> int:
+def _report_error(runner: LiveRunner, args: Sequence[str], error: Exception, code: int) -> int:
     if "--json" in args:
         runner.out.file.write(json.dumps(error_json(error)) + "\n")
         runner.out.file.flush()
     else:
-        message = f"{str(error).rstrip('.')} ({'; '.join(hints)})" if hints else error
-        runner.stderr.print(f"hvlab: {message}", soft_wrap=True)
+        runner.stderr.print(f"hvlab: {error}", soft_wrap=True)
     return code
 
 

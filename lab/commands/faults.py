@@ -600,13 +600,12 @@ def slow_command(
 
 
 def parse_slowdown(rate: str | None, delay: str | None) -> tuple[int, float]:
-    """Parse into (bytes per second, seconds). A delay without a unit is in seconds."""
-    from lab.faults.options import with_unit  # deferred: slow to import
-    from lab.topology.values import parse_delay, parse_link_rate
+    """Parse into (bytes per second, seconds)."""
+    from lab.faults.options import parse_fault_delay  # deferred: slow to import
+    from lab.topology.values import parse_link_rate
 
-    delay = delay and with_unit(delay)
     try:
-        return parse_link_rate(rate) if rate else 0, parse_delay(delay) if delay else 0.0
+        return parse_link_rate(rate) if rate else 0, parse_fault_delay(delay) if delay else 0.0
     except ValueError as exc:
         raise typer.BadParameter(str(exc)) from exc
 

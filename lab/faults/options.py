@@ -14,6 +14,13 @@ def with_unit(time: str) -> str:
     return f"{time}s" if time.replace(".", "", 1).isdigit() else time
 
 
+def parse_fault_delay(text: str) -> float:
+    """Without a unit, 5 would be seconds where milliseconds are usual."""
+    if with_unit(text) != text and float(text) >= 1:
+        raise ValueError(f"the delay {text} has no unit: write {text}ms, or {text}s")
+    return parse_delay(with_unit(text))
+
+
 def parse_time(text: str) -> float:
     return parse_duration(with_unit(text))
 
@@ -33,7 +40,7 @@ FIELDS: Mapping[str, tuple[str, Callable[[Any], object]]] = {
     "port": ("port", int),
     "fraction": ("fraction", parse_fraction),
     "rate": ("rate_bytes_per_s", parse_link_rate),
-    "delay": ("delay_s", lambda text: parse_delay(with_unit(text))),
+    "delay": ("delay_s", parse_fault_delay),
     "period": ("period_s", parse_time),
     "offset": ("offset_s", parse_offset),
     "error": ("error", str),

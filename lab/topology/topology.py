@@ -4,7 +4,7 @@ import itertools
 import operator
 import os
 import re
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 from pathlib import Path
 from typing import Annotated, Any, Literal
@@ -59,15 +59,19 @@ from protocol.io.packages import ACCELERATOR_VARIABLE, ROOT
 from protocol.io.text_file import read_text_file
 from protocol.processors import ACCELERATORS, DEFAULT_PROCESSOR, Accelerator
 from protocol.suggestions import closest_match
-from protocol.units import exact_size
+from protocol.units import MB, check_size_unit, exact_size
 from protocol.vm_settings.adapter_list import ADAPTER_SETTINGS
 from protocol.vm_settings.drives import is_windows_path
 from protocol.vm_settings.host import HOST_SETTINGS
+from protocol.vm_settings.setting import Kind
 from protocol.vm_settings.table import GENERATED_SETTINGS
 from protocol.windows.personalities import Feature, Personality
 from protocol.workload import format_workload, parse_workload, resolve_trace
 
 VM_FILE_KEYS = ("kernel", "initrd", "disk_image", "container_image", "iso")
+_SIZE_KEYS = {"memory", "kept", "disk", "size"} | {
+    setting.name for setting in GENERATED_SETTINGS if setting.kind is Kind.MEMORY
+}
 _WORKLOAD_SCHEMA = {"type": "string", "examples": ["idle", "hotspot:rate=50MB/s,set=64MiB"]}
 
 
@@ -491,10 +495,11 @@ class Topology(Part):
 
 
 def parse_topology(
-    text: str, source: str = "topology", *, personality: str | None = None
+    text: str, source: str = "topology", *, personality: str | None = None, is_typed: bool = False
 ) -> Topology:
     """Parse and validate a topology, as if it named `personality` if that is given.
 
+    If a user has typed it, a small size needs a unit. Earlier releases stored some without one.
     Raises TopologyError with the line and remedy of the first problem.
     """
     document = read_yaml(text, source)
@@ -511,9 +516,26 @@ def parse_topology(
         errors = exc.errors(include_url=False)
         first = min(errors, key=lambda error: document.line(_place(error)))
         raise document.error(*_problem(_misspelling_of(first, errors) or first)) from None
+    for place, part, key in _sizes(document.data) if is_typed else ():
+        try:
+            check_size_unit(part[key])
+        except ValueError as exc:
+            raise document.error((*place, key), f"{dotted((*place, key))}: {exc}") from None
     if problems := list(check(topology)):
         raise document.error(*min(problems, key=lambda problem: document.line(problem[0])))
     return topology
+
+
+def _sizes(data: Mapping[str, Any]) -> Iterator[tuple[KeyPath, dict[str, Any], str]]:
+    """Yield the place, the section and the key of each size in a valid topology's plain data."""
+    parts: dict[KeyPath, dict[str, Any]] = {}
+    for section in ("nodes", "vms", "vhds"):
+        for name, entry in data.get(section, {}).items():
+            parts[section, name] = entry or {}
+            for index, disk in enumerate(parts[section, name].get("disks", ())):
+                parts[section, name, "disks", index] = disk
+    for place, part in parts.items():
+        yield from ((place, part, key) for key in list(part) if key in _SIZE_KEYS)
 
 
 def find_problems(data: Mapping[str, Any]) -> list[tuple[KeyPath, str]]:
@@ -524,13 +546,15 @@ def find_problems(data: Mapping[str, Any]) -> list[tuple[KeyPath, str]]:
         return [_problem(error) for error in exc.errors(include_url=False)]
 
 
-def load_topology(path: Path, *, personality: str | None = None) -> Topology:
+def load_topology(
+    path: Path, *, personality: str | None = None, is_typed: bool = False
+) -> Topology:
     """Load the topology file at `path` and resolve the paths of the files that it names."""
     try:
         text = read_text_file(path, FILE_BYTES_MAX)
     except OSError as exc:
         raise TopologyError(f"cannot read the topology {path}: {exc.strerror}") from exc
-    topology = parse_topology(text, str(path), personality=personality)
+    topology = parse_topology(text, str(path), personality=personality, is_typed=is_typed)
     policy_paths = [str((path.parent / policy).resolve()) for policy in topology.policies]
     for policy in policy_paths:
         if not Path(policy).is_file():
@@ -610,13 +634,17 @@ def find_topology(
     path = folder / name_or_path
     looks_like_file = path.suffix in (".yaml", ".yml") or "/" in name_or_path
     if looks_like_file or path.is_file():
-        return load_topology(path, personality=personality)
+        return load_topology(path, personality=personality, is_typed=True)
     return builtin(name_or_path, personality=personality)
 
 
 def dump_topology(topology: Topology) -> str:
     """Return YAML that `parse_topology` reads back as the same topology."""
-    return yaml.safe_dump(topology_data(topology), sort_keys=False)
+    data = topology_data(topology)
+    for _, part, key in _sizes(data):
+        if str(part[key]).isdigit() and 0 < int(part[key]) < MB:
+            part[key] = f"{part[key]}B"
+    return yaml.safe_dump(data, sort_keys=False)
 
 
 def topology_data(topology: Topology) -> dict[str, Any]:

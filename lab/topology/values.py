@@ -16,9 +16,9 @@ from protocol.units import (
     SIZE_SCHEMA_PATTERN,
     exact_bit_rate,
     exact_seconds,
+    parse_bytes,
     parse_rate,
     parse_seconds,
-    parse_size,
 )
 
 CLOCK_DRIFT = 0.01
@@ -44,10 +44,8 @@ def _vm_name(name: str) -> str:
 
 def _size(value: object) -> int:
     if isinstance(value, bool) or not isinstance(value, int | str):
-        raise ValueError(
-            f"invalid size {value!r}: expected a value such as 1GiB, 512MiB or 4096 (bytes)"
-        )
-    return parse_size(str(value), names.PAGE_BYTES)
+        raise ValueError(f"invalid size {value!r}: expected a value such as 1GiB or 512MiB")
+    return parse_bytes(str(value), names.PAGE_BYTES)
 
 
 def _memory(size_bytes: int) -> int:

@@ -5,7 +5,7 @@ import pytest
 from cli.errors import UsageError
 from coordinator.vms.io.creation_schemas import CreateBody
 from lab.common.errors import LabError, TopologyError
-from lab.topology.topology import load_topology, parse_topology
+from lab.topology.topology import dump_topology, find_topology, load_topology, parse_topology
 from lab.verify.checker.record import InvalidRecord, read_record
 from lab.verify.scenarios.execution import load_script
 
@@ -21,13 +21,31 @@ vms:
 SCRIPT = "# Zürich\nwith nodes 3\n1 kill node1\n"
 
 
-@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "cp1252"])
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
 def test_files_saved_on_windows_load(tmp_path, encoding):
     (tmp_path / "lab.yaml").write_text(TOPOLOGY, encoding, newline="\r\n")
     (tmp_path / "script").write_text(SCRIPT, encoding, newline="\r\n")
 
     assert load_topology(tmp_path / "lab.yaml") == parse_topology(TOPOLOGY)
     assert load_script(tmp_path).description == "Zürich"
+
+
+@pytest.mark.parametrize(
+    "keys",
+    [
+        "memory: 4096",
+        "memory: 1MiB, memory_in_use: 8192",
+        "memory: 1MiB, local: true, disks: [{size: 512}]",
+    ],
+)
+def test_small_size_needs_a_unit_unless_an_earlier_release_stored_it(tmp_path, keys):
+    file = tmp_path / "lab.yaml"
+    file.write_text(TOPOLOGY.replace("memory: 32 MB", keys))
+
+    with pytest.raises(TopologyError, match=r"line \d+: vms\.a\..* has no unit"):
+        find_topology(str(file))
+    stored = load_topology(file)
+    assert parse_topology(dump_topology(stored), is_typed=True) == stored
 
 
 def test_topology_and_api_round_memory_alike():

@@ -16,7 +16,7 @@ from protocol.units import parse_rate, parse_seconds, parse_size
         ("1.3G", 340_788 * 4096),
         ("1kB", 4096),
         ("0GB", 0),
-        ("5000", 5000),
+        ("5000B", 5000),
         ("6K", 6144),
     ],
 )

@@ -3,13 +3,15 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from protocol import units
-from protocol.units import BYTES_MAX, exact_size, parse_rate, parse_size
+from protocol.units import BYTES_MAX, exact_size, parse_bytes, parse_rate, parse_size, require_units
+from protocol.vm_settings.setting import Kind
+from protocol.vm_settings.table import SETTINGS
 
 
 @pytest.mark.parametrize(
     ("text", "size_bytes"),
     [
-        ("4096", 4096),
+        ("4096B", 4096),
         ("0", 0),
         ("1GiB", 2**30),
         ("512MiB", 512 * 2**20),
@@ -60,7 +62,7 @@ def test_per_second_suffix_is_optional() -> None:
 
 @given(st.integers(0, BYTES_MAX))
 def test_exact_size_round_trips(size_bytes: int) -> None:
-    assert parse_size(exact_size(size_bytes)) == size_bytes
+    assert parse_bytes(exact_size(size_bytes)) == size_bytes
 
 
 @pytest.mark.parametrize(
@@ -88,3 +90,21 @@ def test_format(formatter, value, text):
 def test_plural():
     assert [units.plural(count, "VM") for count in (0, 1, 2000)] == ["0 VMs", "1 VM", "2,000 VMs"]
     assert units.plural(2, "process", "processes") == "2 processes"
+
+
+@pytest.mark.parametrize("parse", [parse_size, parse_rate])
+def test_only_an_implausible_number_needs_a_unit(parse):
+    for text in ("1", "4096", " 0512", "1.5", "999999"):
+        with pytest.raises(ValueError, match="has no unit"):
+            parse(text)
+
+    assert [parse(text) for text in ("0", "4096B", "1000000")] == [0, 4096, 10**6]
+
+
+def test_implausible_number_of_a_request_is_passed_on_as_text():
+    sizes = {name: 4096 for name, row in SETTINGS.items() if row.kind is Kind.MEMORY}
+    plausible = {"memory": 2**20, "downtime": 0.05, "rate": 0, "streams": 2, "kept": True}
+
+    assert require_units(sizes) == dict.fromkeys(sizes, "4096")
+    assert require_units({"disks": [64], "downtime": 50}) == {"disks": ["64"], "downtime": "50"}
+    assert require_units(plausible) == plausible

@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 from urllib.parse import unquote
 
 from console.model.state import Data
-from protocol.units import parse_size
+from protocol.units import parse_bytes
 
 POWERSHELL, HVLAB = SHELLS = "PowerShell", "hvlab"
 BARE_WORD = re.compile(r"[A-Za-z][A-Za-z0-9_.:\\-]*")
@@ -70,7 +70,7 @@ def literal(value: object) -> Code:
 
 def size(text: object, block_bytes: int) -> Code:
     """Return a size for PowerShell, whose MB is a MiB. Raises ValueError."""
-    count = parse_size(str(text), block_bytes)
+    count = parse_bytes(str(text), block_bytes)
     for unit, shift in (("GB", 30), ("MB", 20), ("KB", 10)):
         if count and count % (1 << shift) == 0:
             return Code(f"{count >> shift}{unit}")

@@ -173,7 +173,7 @@ def test_refusal_is_shown_and_the_input_is_kept(ui, console_lab) -> None:
     expect(ui.dialog.get_by_label("Memory")).to_have_value("8MiB")
 
     ui.dialog.get_by_label("Name").fill("web 01")
-    ui.dialog.get_by_label("In use").fill("1000")
+    ui.dialog.get_by_label("In use").fill("1000B")
     ui.press("Create")
     expect(ui.dialog.get_by_role("alert")).to_contain_text("In use: Invalid value")
     expect(ui.dialog.locator("[aria-invalid=true]")).to_have_accessible_name("In use")

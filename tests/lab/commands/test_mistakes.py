@@ -11,15 +11,13 @@ from hypothesis import strategies as st
 
 from cli.errors import EXIT_OK, EXIT_USAGE, Unreachable
 from cli.io.runner import LiveRunner, invoke
-from cli.mistakes.calls import find_call, is_malformed, placeholders
+from cli.mistakes.calls import find_call, is_malformed
 from cli.mistakes.corrections import corrections
-from cli.mistakes.doubts import doubts
+from cli.mistakes.doubts import misread_option
 from cli.mistakes.help_words import respell_help
 from lab.commands.program import program
 from lab.manual.command_reference import walk
 from protocol.io.packages import ROOT
-from tests.cli.fake_api import FakeApi, serving
-from tests.cli.invocation import call
 
 EN_DASH = "\N{EN DASH}"
 EM_DASH = "\N{EM DASH}"
@@ -204,13 +202,6 @@ def test_every_cmdlet_is_recognised_in_any_case(root):
             assert corrections(root, [typed], []) == [f"hvlab shell -Command {typed}"], verb
 
 
-def test_every_size_has_the_placeholder_by_which_a_missing_unit_is_noticed(root):
-    for name, command, _ in walk("hvlab", root):
-        for parameter in command.params:
-            if re.search(r"such as \d+[MG]iB", parameter.help or ""):
-                assert placeholders(parameter) == ["SIZE"], (name, parameter.name)
-
-
 @pytest.mark.parametrize(
     ("typed", "hint"),
     [
@@ -224,12 +215,14 @@ def test_every_size_has_the_placeholder_by_which_a_missing_unit_is_noticed(root)
         ("bench --memory 512", "512MiB"),
         ("trace import a.csv a.json --memory 512", "512MiB"),
         ("shell -file a.ps1", "type --file"),
+        (f"vm list {EN_DASH}json", "type --json"),
+        ("fault slow node1 --delay 5", "5ms"),
     ],
 )
-def test_error_names_a_word_that_may_have_caused_it(hvlab, typed, hint):
+def test_ambiguous_word_is_a_usage_error_with_its_remedy(hvlab, typed, hint):
     code, output = hvlab(typed)
 
-    assert code != EXIT_OK
+    assert code == EXIT_USAGE
     assert output.count("\n") == 1
     assert hint in output
 
@@ -245,19 +238,8 @@ def test_error_names_a_word_that_may_have_caused_it(hvlab, typed, hint):
         "rehearse a.ps1 -- -Node node2",
     ],
 )
-def test_right_line_gets_no_warning(root, line):
-    assert doubts(root, line.split()) == []
-
-
-@pytest.mark.live
-def test_typographic_dash_that_is_read_as_a_name_gets_a_warning():
-    with serving(FakeApi()) as api:
-        api.respond("GET /vms", (200, []))
-
-        result = call(api.url, "vm", "list", f"{EN_DASH}json")
-
-    assert result.code == EXIT_OK
-    assert f"warning: {EN_DASH}json" in result.err
+def test_right_line_is_not_taken_for_a_mistake(root, line):
+    assert misread_option(root, line.split()) is None
 
 
 WORDS = [
@@ -282,7 +264,7 @@ WORDS = [
 @settings(max_examples=100)
 @given(st.lists(st.sampled_from(WORDS), max_size=5))
 def test_every_correction_parses(root, args):
-    doubts(root, args)
+    misread_option(root, args)
     lines = corrections(root, args, ["sample"]) if is_malformed(root, args) else []
 
     assert not [line for line in lines if is_malformed(root, shlex.split(line)[1:])]

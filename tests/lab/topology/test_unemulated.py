@@ -24,6 +24,7 @@ nodes: {{node1: {{memory: 1GiB}}, node2: {{{node2}}}}}
         ({"more": "vms: {a: {memory: 1MiB, processor_weight: 5}}"}, "processor_weight 5"),
         ({"more": "vms: {a: {memory: 1MiB, adapters: [{router_guard: true}]}}"}, "router_guard"),
         ({"more": "vms: {a: {memory: 1MiB, workload: 'idle:rate=1MB/s'}}"}, "uniform"),
+        ({"more": "vms: {a: {memory: 1MiB, workload: 'uniform:set=64'}}"}, "set=64MiB"),
         ({"more": "vms: {a: {memory: 128MiB, guest: linux, com1_path: p}}"}, "com1_path"),
         ({"more": "properties: {CrossSubnetDelay: 3000}"}, "SameSubnetDelay"),
         ({"lan": "mtu: 9000"}, "netns"),

@@ -191,7 +191,7 @@ def test_invalid_lab_commands_give_a_one_line_error(
         ),
         (["a", "--memory", "-4096"], EXIT_USAGE, "'-4096': must not be negative"),
         (
-            ["a", "--memory", "5000"],
+            ["a", "--memory", "5000B"],
             EXIT_USAGE,
             "not a multiple of the page size, 4096 bytes: use 4096 or 8192",
         ),

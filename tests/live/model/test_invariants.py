@@ -21,7 +21,7 @@ async def set_up(lab):
     await lab.settle(lambda now: [] if now.lists.vms["a"].steps > 1 else ["too few entries"])
     await lab.insist("vm stop a", lambda now: now.vms["a"].state == "Offline")
     await lab.insist(f"vhd create {CHILD} --parent {BASE}", lambda now: CHILD in now.vhds)
-    await lab.insist(f"vhd create {BLANK} {DISK_BYTES}", lambda now: BLANK in now.vhds)
+    await lab.insist(f"vhd create {BLANK} {DISK_BYTES}B", lambda now: BLANK in now.vhds)
     await lab.insist(f"vm create {quote(LONG_NAME)} {options}", lambda now: LONG_NAME in now.vms)
     await lab.check()
     await checkpoints.create(lab, lab.lists.vms[LONG_NAME])

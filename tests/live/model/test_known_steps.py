@@ -77,7 +77,7 @@ async def kills_during_checkpoint_jobs(lab):
 
 async def format_twice_under_one_owner(lab):
     for _ in range(2):
-        await lab.insist("vhd create Volume1/old.vhd 524288", lambda now: now.vhds)
+        await lab.insist("vhd create Volume1/old.vhd 512KiB", lambda now: now.vhds)
         await lab.check()
         await volumes.format_(lab, lab.lists.volumes["Volume1"])
     await lab.insist(f"vm create a {vms.LEDGER_GUEST} --seed 1", lambda now: "a" in now.vms)

@@ -41,7 +41,7 @@ async def test_options_accept_units_and_are_returned_in_bytes_and_seconds() -> N
     [
         ({"streams": 17}, "streams is 17; it must be 1 to 16."),
         ({"streams": 10**30}, "streams"),
-        ({"rate": "5"}, "at least 1000000"),
+        ({"rate": "5B/s"}, "at least 1000000"),
         ({"rate": "fast"}, "such as 50MB/s"),
         ({"delta": "-1MiB"}, "must not be negative"),
         ({"downtime": "soon"}, "such as 20ms"),

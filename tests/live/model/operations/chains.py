@@ -102,7 +102,7 @@ async def merge(lab, at):
 async def resize(lab, at):
     """Only blank disks grow, because a ledger's layout depends on its disk's size."""
     size = lab.lists.vhds[at].size_bytes + 4096
-    await lab.run(f"vhd resize {quote(at)} {size}", lambda now: now.vhds[at].size_bytes == size)
+    await lab.run(f"vhd resize {quote(at)} {size}B", lambda now: now.vhds[at].size_bytes == size)
 
 
 @operation(

@@ -28,7 +28,7 @@ def parents(lab):
 async def create(lab, parent):
     """Run a VM on a child of a disk, whose ledger its guest must continue."""
     name, ledger = lab.random.choice(vms.new_names(lab)), lab.files.get(parent)
-    guest = vms.LEDGER_GUEST.replace(f" --disk {DISK_BYTES}", "")
+    guest = vms.LEDGER_GUEST.replace(f" --disk {DISK_BYTES}B", "")
     seed = ledger.seed if ledger else next(lab.numbers)
     place = chains.place_for_child(lab, parent)
     role = "" if place in lab.lists.volumes else " --no-ha"
@@ -41,7 +41,7 @@ async def create(lab, parent):
 async def create_with_parent(lab, _):
     parent = places.any_path(lab, places.any_root(lab, subjects.other_node(lab)))
     if await lab.run(
-        f"vhd create {quote(parent)} {DISK_BYTES} --dynamic", lambda now: parent in now.vhds
+        f"vhd create {quote(parent)} {DISK_BYTES}B --dynamic", lambda now: parent in now.vhds
     ):
         await create(lab, parent)
 

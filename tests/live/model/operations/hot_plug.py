@@ -62,7 +62,7 @@ def with_blank_vhdx(lab):
 async def grow_disk(lab, vm):
     at = lab.lists.disks_of(vm.name)[-1]
     size = lab.lists.vhds[at].size_bytes + DISK_BYTES // 4
-    step = lab.run(f"vhd resize {quote(at)} {size}", lambda now: now.vhds[at].size_bytes == size)
+    step = lab.run(f"vhd resize {quote(at)} {size}B", lambda now: now.vhds[at].size_bytes == size)
     await without_restart(lab, vm, step)
 
 
@@ -77,7 +77,7 @@ async def resize_memory(lab, vm):
     """Grow or shrink by 1 MiB. A guest refuses to give up memory with which it has booted."""
     size = vm.memory_bytes + (MIB if vm.memory_bytes // MIB % 2 else -MIB)
     step = lab.run(
-        f"vm set {quote(vm.name)} --memory {size}",
+        f"vm set {quote(vm.name)} --memory {size}B",
         lambda now: now.vms[vm.name].memory_bytes == size,
     )
     await without_restart(lab, vm, step)

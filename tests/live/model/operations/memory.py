@@ -10,6 +10,6 @@ from tests.live.model.operations.vms import create_with, new_names
 async def create_sparse(lab, name):
     """Its ledger keeps writing to new pages. It can be saved only if unused pages take no space."""
     in_use = lab.random.choice(("", " --memory-in-use 4MiB"))
-    guest = f"--memory 256MiB --fill zero{in_use} --disk {DISK_BYTES} --workload ledger:rate=20/s"
+    guest = f"--memory 256MiB --fill zero{in_use} --disk {DISK_BYTES}B --workload ledger:rate=20/s"
     place = f"--volume {subjects.any_volume(lab)} --node {subjects.other_node(lab)}"
     await create_with(lab, name, f"{guest} --seed {next(lab.numbers)} {place}")

@@ -25,7 +25,7 @@ async def nearly_full(lab, free_kib):
     for volume in subjects.volumes(lab):
         size = lab.snapshot.free_bytes(volume.name) - free_kib * 1024
         if size > 0:
-            await lab.attempt(f"vhd create {volume.name}/{FILLER} {size}")
+            await lab.attempt(f"vhd create {volume.name}/{FILLER} {size}B")
     await lab.settle()
     yield
     for at in lab.lists.fillers:

@@ -20,7 +20,7 @@ def with_free_slot(lab):
 async def create_at(lab, at):
     is_taken = at in lab.lists.vhds
     result = await lab.run(
-        f"vhd create {quote(at)} {DISK_BYTES}", lambda now: now.vhds[at].vm is None
+        f"vhd create {quote(at)} {DISK_BYTES}B", lambda now: now.vhds[at].vm is None
     )
     assert not (result and is_taken), f"{at} was created twice"
     return result
@@ -34,7 +34,7 @@ async def create(lab, volume):
 @operation(2, on=lambda lab: has_room(lab) and with_free_slot(lab), takes_space=True)
 async def add(lab, vm):
     await lab.run(
-        f"vm add-disk {quote(vm.name)} {DISK_BYTES} --volume {subjects.any_volume(lab)}",
+        f"vm add-disk {quote(vm.name)} {DISK_BYTES}B --volume {subjects.any_volume(lab)}",
         holds=lambda now: len(now.vms[vm.name].disks) == len(vm.disks) + 1,
     )
 

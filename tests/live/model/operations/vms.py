@@ -6,7 +6,7 @@ from tests.live.model.luns import DISK_BYTES
 from tests.live.model.operations import subjects
 from tests.live.model.operations.registry import operation
 
-LEDGER_GUEST = f"--memory 1MiB --disk {DISK_BYTES} --workload ledger:rate=20/s"
+LEDGER_GUEST = f"--memory 1MiB --disk {DISK_BYTES}B --workload ledger:rate=20/s"
 
 
 def new_names(lab):
