@@ -23,7 +23,7 @@ from protocol.traces.trace import (
     Trace,
     merge_ranges,
 )
-from protocol.units import MIB, exact_size, parse_size
+from protocol.units import MIB, exact_size, parse_bytes
 
 HEADER_LINES_MAX = 100
 _SEPARATORS = ",;\t| "
@@ -33,7 +33,11 @@ _NAMES = {
     "address": ("address", "addr", "gpa", "offset"),
     "pages": ("pages", "count"),
     "bytes": ("bytes", "size", "length", "sizebytes"),
+    "access": ("access", "accesstype", "op", "operation", "type", "rw", "write", "iswrite"),
 }
+_READS = ("r", "rd", "read", "load")
+_WRITES = ("w", "wr", "write", "store", "rw")
+_IS_WRITE = {"1": True, "true": True, "0": False, "false": False}
 _UNITS_NS = {"ns": 1, "us": 10**3, "µs": 10**3, "μs": 10**3, "ms": 10**6, "min": 60 * 10**9}
 _UNITS_NS |= dict.fromkeys(("", "s", "sec", "seconds"), 10**9)
 _COLUMNS = {name: (role, "") for role, names in _NAMES.items() for name in names} | {
@@ -68,7 +72,7 @@ def import_csv(text: str, interval_us: int, in_use: InUse, memory_bytes: int = 0
         if len(times_ns) > RANGES_MAX:
             raise ValueError(f"more than {RANGES_MAX:,} rows: import a part of the file")
     if not times_ns:
-        raise ValueError("there are no rows below the header")
+        raise ValueError("there are no rows with writes below the header")
     start_ns, interval_ns = min(times_ns), interval_us * 1000
     count = (max(times_ns) - start_ns) // interval_ns + 1
     if count > INTERVALS_MAX or count * interval_us > DURATION_S_MAX * MICROSECONDS:
@@ -127,9 +131,25 @@ def _read_rows(text: str, memory_bytes: int) -> Iterator[tuple[int, int, int]]:
                     f"{header.separator!r}"
                 )
             cells = {role: "".join(row[at : at + 1]).strip() for role, at in header.columns.items()}
-            yield _parse_time_ns(cells["time"], header), *_parse_pages(cells, memory_bytes)
+            if _is_write(row, cells.get("access"), header):
+                yield _parse_time_ns(cells["time"], header), *_parse_pages(cells, memory_bytes)
     except (ValueError, csv.Error) as invalid:
         raise ValueError(f"line {header.line + rows.line_num}: {invalid}") from None
+
+
+def _is_write(row: list[str], access: str | None, header: _Header) -> bool:
+    if access is None:
+        if mark := next((cell for cell in row if cell.strip().lower() in _READS), None):
+            raise ValueError(f"{mark!r} may mark a read: name its column access, or remove it")
+        return True
+    column = header.cells[header.columns["access"]].strip()
+    if "write" in column.lower() and access.lower() in _IS_WRITE:
+        return _IS_WRITE[access.lower()]
+    if access.lower() not in (*_READS, *_WRITES):
+        raise ValueError(
+            f"invalid {column} {access[:40]!r}: expected read or write, or another column name"
+        )
+    return access.lower() in _WRITES
 
 
 def _parse_time_ns(text: str, header: _Header) -> int:
@@ -153,7 +173,7 @@ def _parse_pages(cells: dict[str, str], memory_bytes: int) -> tuple[int, int]:
         size = _parse_integer(count, "page count") * PAGE_BYTES - start % PAGE_BYTES
     elif length := cells.get("bytes"):
         has_unit = length[-1].isalpha() and not length.lower().startswith("0x")
-        size = parse_size(length[:40]) if has_unit else _parse_integer(length, "size")
+        size = parse_bytes(length[:40]) if has_unit else _parse_integer(length, "size")
     if size <= 0:
         raise ValueError("a write of length 0: remove the row")
     end = -(-(start + size) // PAGE_BYTES)

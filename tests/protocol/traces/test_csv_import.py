@@ -53,3 +53,21 @@ def test_pages_in_use_follow_the_option(in_use, pages):
 def test_invalid_table_is_refused_with_line_and_value(text, named):
     with pytest.raises(ValueError, match=named):
         import_csv(text, 10_000, InUse.ALL)
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "t,page,op\n0,1,W\n0,2,R\n",
+        "t,type,page\n0,store,1\n0,Load,2\n",
+        "t,page,is_write\n0,1,1\n0,2,0\n",
+    ],
+)
+def test_reads_are_left_out(text):
+    assert trace_data(import_csv(text, 10_000, InUse.WRITTEN))["in_use"] == "1"
+
+
+@pytest.mark.parametrize("text", ["t,page,what\n0,1,W\n0,2,read\n", "t,page,op\n0,1,W\n0,2,0\n"])
+def test_row_that_may_be_a_read_is_refused(text):
+    with pytest.raises(ValueError, match="line 3"):
+        import_csv(text, 10_000, InUse.WRITTEN)
