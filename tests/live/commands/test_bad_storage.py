@@ -27,6 +27,7 @@ networks:
 TOPOLOGY = f"""\
 name: bad
 timing: {{delay: 250ms, threshold: 5}}
+properties: {{QuorumGraceTime: 30}}  # the guest outlasts a restart of the other node
 {NETWORKS}nodes: {{node1: {{memory: 512MiB}}, node2: {{memory: 512MiB}}}}
 coordinator: {{networks: [management]}}
 san:
