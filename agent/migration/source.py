@@ -55,6 +55,7 @@ from agent.migration.postcopy.events import (
 )
 from agent.migration.postcopy.source import (
     build_late_pages_action,
+    gap_pages,
     on_committed,
     step_preparing,
     step_serving,
@@ -425,7 +426,7 @@ def _end_precopy(
         return PreparingPostcopy(updated, now), (
             report,
             *unthrottle,
-            OpenPostcopy(order.attempt, rates),
+            OpenPostcopy(order.attempt, rates, gap_pages(precopy.rounds)),
         )
     if not context.has_leader:
         return ReadyToPause(updated, now), (report, *unthrottle)

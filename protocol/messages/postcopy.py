@@ -62,7 +62,8 @@ class PostcopyHello:
 class OutstandingPages:
     """The pages that the target still lacks while fetching (S14).
 
-    Sent once per connection, after the commit. `is_last` marks the final part.
+    Sent once per connection, after the commit. `is_last` marks the final part. An empty part that
+    is not the last says that a slow batch is still arriving.
     """
 
     wire_tag: ClassVar[str] = "PagesLacking"

@@ -566,12 +566,13 @@ class Source:
             self._auth,
             self._relay_socket,
         )
+        to_discard = pages_to_discard(outgoing.dirty.remaining, vm.spec, order.gap_pages)
         outgoing.job = self._start_job(
-            order.attempt, self._build_bitmap(outgoing, outgoing.postcopy, outgoing.dirty, vm.spec)
+            order.attempt, self._build_bitmap(outgoing, outgoing.postcopy, to_discard)
         )
 
     async def _build_bitmap(
-        self, outgoing: OutgoingMigration, postcopy: PostcopySource, dirty: DirtyPages, spec: VmSpec
+        self, outgoing: OutgoingMigration, postcopy: PostcopySource, to_discard: Runs
     ) -> None:
         """Build the discard bitmap once connected, so that the paused guest never waits for a
         connect.
@@ -582,7 +583,7 @@ class Source:
         except ClusterError as error:
             self._feed(PeerLost(attempt, str(error)))
             return
-        outgoing.discarded = pages_to_discard(dirty.remaining, spec)
+        outgoing.discarded = to_discard
         self._feed(DiscardBitmapReady(attempt, discard_messages(attempt, outgoing.discarded)))
 
     def rescan_dirty(self, attempt: AttemptId) -> None:

@@ -14,11 +14,13 @@ class OpenPostcopy:
 
     Pages that are dirty now are not sent before the switchover, so the target may discard them at
     once. Completes with `DiscardBitmapReady` once connected, or with `PeerLost`. `rates`: the limit
-    on each network in bytes per second; 0 means no limit.
+    on each network in bytes per second; 0 means no limit. Up to `gap_pages` clean pages between
+    two dirty ones are discarded too.
     """
 
     attempt: AttemptId
     rates: tuple[tuple[NetworkName, int], ...] = ()
+    gap_pages: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -165,6 +167,9 @@ class FetchProgressed:
     record: RoundRecord
     has_long_wait: bool = False
     """The guest has been blocked on one page for `LONG_WAIT_S` or longer."""
+
+    is_receiving: bool = False
+    """Since the last report, pages have arrived in a batch that is not complete yet."""
 
 
 @dataclass(frozen=True, slots=True)

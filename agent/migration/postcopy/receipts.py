@@ -52,10 +52,16 @@ The first ones have the longest queue. A rate taken with a short one would hide 
 BATCHES_PER_WINDOW = 3
 BATCH_PAGES_MIN = 2
 WINDOW_PAGES_MIN = BATCHES_PER_WINDOW * BATCH_PAGES_MIN
+MIN_WINDOW_DELAY_MAX_S = 0.1
+"""If a link takes longer for even that window, it gets a smaller one, down to two single pages."""
+
 BATCHED_DELAY_MAX_S = 0.006
 """A longer link gets more batches instead of larger ones, behind which a faulted page waits."""
 
 SAMPLES = 32
+SAMPLE_AGE_MAX_S = 0.5
+SAMPLE_AGE_MAX_ROUND_TRIPS = 4
+"""Receipts count for the sum of these. On a link that has slowed, 32 of them can take minutes."""
 
 BURST_GAIN = 4
 """The window also has this many times the mean burst of receipts.
@@ -71,6 +77,9 @@ INITIAL_ROUND_TRIPS = 16
 INITIAL_WINDOW_PAGES = 256
 INITIAL_GAIN = 3
 """Beyond that many pages, the first window is at most this many times what the link has shown."""
+
+INITIAL_DELAY_MAX_S = 1.0
+"""On a link that is known to be slow, the first window has no more than arrives in this time."""
 
 INITIAL_BATCH_PAGES_MAX = 32
 """That first window has small batches, so that even a very slow link soon returns a receipt."""
@@ -88,6 +97,21 @@ class _Batch:
     """The pages that were in flight when it was sent, including its own."""
 
     is_probe: bool
+
+
+@dataclass(frozen=True, slots=True)
+class _Sample:
+    received_at: float
+    pages_per_s: float
+    burst_pages: int
+    """The pages of the receipts that have come in one burst, up to this one."""
+
+
+def first_window_max(late_pages: int, transmit_s: float) -> float:
+    """Return the limit of the first window, if the late pages took `transmit_s` on the wire."""
+    if not late_pages or transmit_s <= 0:
+        return math.inf
+    return late_pages / transmit_s * INITIAL_DELAY_MAX_S
 
 
 class QueueShare:
@@ -129,18 +153,22 @@ class SendWindow:
         self._least_latencies_s: deque[float] = deque(maxlen=2)
         """One for each of the latest probe intervals, so that one late probe changes nothing."""
 
-        self._rates: deque[float] = deque(maxlen=SAMPLES)
+        self._samples: deque[_Sample] = deque(maxlen=SAMPLES)
+        self._first_pages_max = math.inf
         self._pages_per_s = 0.0
         self._plateau_pages_per_s = 0.0
         self._grew_at = -math.inf
-        self._bursts_pages = deque([0], maxlen=SAMPLES)
+        self._burst_pages = 0
+        self._mean_burst_pages = 0.0
         self._first_sent_at = math.inf
+        self._is_initial = True
         self._probed_at = -math.inf
         self._received_at = 0.0
         self._queue: QueueShare | None = None
 
-    def start(self, round_trip_s: float, now: float) -> None:
+    def start(self, round_trip_s: float, now: float, first_pages_max: float = math.inf) -> None:
         """Start limiting, with an upper bound of the round trip."""
+        self._first_pages_max = first_pages_max
         self.is_started = True
         self._least_latencies_s.append(round_trip_s)
         self._received_at = now
@@ -153,26 +181,33 @@ class SendWindow:
             return BATCH_PAGES_MIN if self._is_drained else 0
         host_delay_s = min(self._round_trip_s, HOST_DELAY_MAX_S)
         queue_pages = self._pages_per_s * (QUEUE_S + ROUND_TRIPS * host_delay_s)
-        queue_pages += BURST_GAIN * sum(self._bursts_pages) / SAMPLES
+        queue_pages += BURST_GAIN * self._mean_burst_pages
         link_delay_s = self._round_trip_s - host_delay_s
         excess_s = (ROUND_TRIPS - 1) * link_delay_s
         if self._received_at - self._grew_at > GROWTH_ROUND_TRIPS * self._round_trip_s:
             excess_s = min(excess_s, STEADY_EXCESS_MAX_S)
         queue_pages *= 1.0 if self._queue is None else self._queue.share
         link_s = link_delay_s + excess_s
-        window_pages = max(self._pages_per_s * link_s + queue_pages, WINDOW_PAGES_MIN)
+        least_pages = self._least_window_pages
+        window_pages = max(self._pages_per_s * link_s + queue_pages, least_pages)
         batched_pages = self._pages_per_s * min(link_s, BATCHED_DELAY_MAX_S) + queue_pages
-        batch_pages = max(batched_pages, WINDOW_PAGES_MIN) / BATCHES_PER_WINDOW
-        if self._received_at - self._first_sent_at < INITIAL_ROUND_TRIPS * self._round_trip_s:
+        batch_pages = max(max(batched_pages, least_pages) / BATCHES_PER_WINDOW, 1)
+        if self._is_initial:
             window_pages = max(window_pages, self._initial_window_pages)
             batch_pages = max(batch_pages, min(INITIAL_BATCH_PAGES_MAX, window_pages / SAMPLES))
         return min(pages_max, int(batch_pages)) if self._in_flight_pages < window_pages else 0
 
     @property
+    def _least_window_pages(self) -> float:
+        slow_pages = self._pages_per_s * MIN_WINDOW_DELAY_MAX_S if self._samples else math.inf
+        return max(BATCH_PAGES_MIN, min(WINDOW_PAGES_MIN, slow_pages))
+
+    @property
     def _initial_window_pages(self) -> float:
         assumed_pages = INITIAL_PAGES_PER_S * ROUND_TRIPS * self._round_trip_s
-        shown_pages = self._rates[-1] * self._round_trip_s if self._rates else 0.0
-        return min(assumed_pages, max(INITIAL_WINDOW_PAGES, INITIAL_GAIN * shown_pages))
+        shown_pages = self._samples[-1].pages_per_s * self._round_trip_s if self._samples else 0.0
+        first_pages = min(INITIAL_WINDOW_PAGES, self._first_pages_max)
+        return min(assumed_pages, max(first_pages, INITIAL_GAIN * shown_pages))
 
     def on_sent(self, pages: int, now: float) -> None:
         self._first_sent_at = min(self._first_sent_at, now)
@@ -190,23 +225,33 @@ class SendWindow:
         pages = batch.pages
         self._in_flight_pages -= pages
         is_burst = (now - self._received_at) * self._pages_per_s < pages / 2
-        self._bursts_pages.append(self._bursts_pages[-1] + pages if is_burst else 0)
+        self._burst_pages = self._burst_pages + pages if is_burst else 0
         self._received_at = now
         latency_s = now - batch.sent_at
         if batch.is_probe:
             self._least_latencies_s.append(latency_s)
         elif latency_s < self._least_latencies_s[-1]:
             self._least_latencies_s[-1] = latency_s
+        if now - self._first_sent_at >= INITIAL_ROUND_TRIPS * self._round_trip_s:
+            self._is_initial = False  # for good, although a slowed link has longer round trips
         if latency_s > 0:
-            self._rates.append(batch.in_flight_pages / latency_s)
-            # Not the maximum: after a pause, a shaper lets a burst pass at any speed.
-            self._pages_per_s = sorted(self._rates)[len(self._rates) * 3 // 4]
+            self._add_sample(_Sample(now, batch.in_flight_pages / latency_s, self._burst_pages))
             self._note_growth(now)
         if self._queue is None:
             self._queue = QueueShare(now)
         else:
             self._queue.on_receipt(pages, self._round_trip_s, now)
         return pages
+
+    def _add_sample(self, sample: _Sample) -> None:
+        samples = self._samples
+        samples.append(sample)
+        age_max_s = SAMPLE_AGE_MAX_S + SAMPLE_AGE_MAX_ROUND_TRIPS * self._round_trip_s
+        while sample.received_at - samples[0].received_at > age_max_s:
+            samples.popleft()
+        # Not the maximum: after a pause, a shaper lets a burst pass at any speed.
+        self._pages_per_s = sorted([each.pages_per_s for each in samples])[len(samples) * 3 // 4]
+        self._mean_burst_pages = sum([each.burst_pages for each in samples]) / SAMPLES
 
     def _note_growth(self, now: float) -> None:
         if self._pages_per_s > GROWTH_GAIN * self._plateau_pages_per_s:

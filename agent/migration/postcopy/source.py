@@ -4,6 +4,7 @@ After the commit this node never runs the guest again. It stops the worker and c
 keeps the memory until the target has all pages or will never request more.
 """
 
+from collections.abc import Sequence
 from dataclasses import replace
 
 from agent.actions import CloseAttempt, DestroyVm, SendToCoordinator, SendToPeer
@@ -42,12 +43,25 @@ from protocol.messages import (
     RoundRecord,
     StorageOpened,
 )
-from protocol.names import Step, Verify
+from protocol.names import PAGE_BYTES, Step, Verify
 
 LATE_PAGES_BUDGET_S = 0.001
 """Time budget for sending late pages: about the cost of discarding them, at microseconds per run
 for hundreds of runs.
 """
+
+RUN_COST_S = 8e-6
+"""What it costs a target to discard and to install one more run of pages."""
+
+GAP_PAGES_MAX = 2
+
+
+def gap_pages(rounds: Sequence[RoundRecord]) -> int:
+    """Return how many clean pages are faster to send again than to skip, on this link."""
+    seconds = sum(record.seconds for record in rounds)
+    # Post-copy does not compress, so only what was on the wire shows its speed.
+    wire_pages = sum(record.wire_bytes for record in rounds) / PAGE_BYTES
+    return min(GAP_PAGES_MAX, int(wire_pages / seconds * RUN_COST_S)) if seconds > 0 else 0
 
 
 def step_preparing(

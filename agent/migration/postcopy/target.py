@@ -92,8 +92,10 @@ def step_fetching(
             return replace(state, ended=ended, fetch=replace(fetch, is_done=True)), ()
         case PostcopyDone():
             return _finish(_with_result(ended, event), order)
-        case FetchProgressed(_, left_pages, record, has_long_wait):
+        case FetchProgressed(_, left_pages, record, has_long_wait, is_receiving):
             fetch = _with_left_pages(fetch, left_pages, now)
+            if is_receiving:
+                fetch = replace(fetch, progress_s=now)
             fetch = replace(fetch, record=record, has_long_wait=has_long_wait)
             return replace(state, fetch=fetch), ()
         case PostcopyConnected():

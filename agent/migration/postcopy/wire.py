@@ -43,12 +43,6 @@ PAGES_MAX = 256
 PART_BYTES = BYTES_MAX
 """Maximum bitmap bytes per message."""
 
-GAP_PAGES = 2
-"""Gaps of up to this many pages between missing pages are discarded too.
-
-Resending them costs as much as discarding and restoring a separate run.
-"""
-
 
 class Kind(enum.IntEnum):
     """The meaning of a batch's pages."""
@@ -146,13 +140,13 @@ def decode_numbers(header: Header, data: bytes | bytearray | memoryview, vm_page
 # ---- Choosing the missing pages
 
 
-def pages_to_discard(dirty: Runs, spec: VmSpec) -> Runs:
-    """Return the dirty pages that the target discards.
+def pages_to_discard(dirty: Runs, spec: VmSpec, gap_pages: int = 0) -> Runs:
+    """Return the dirty pages that the target discards, with the gaps of up to `gap_pages`.
 
     This excludes the pages that a worker reads before the guest runs: the registers and the disk
     queue, or the device state.
     """
-    return clip(fill_gaps(dirty, GAP_PAGES), *_discardable(spec))
+    return clip(fill_gaps(dirty, gap_pages), *_discardable(spec))
 
 
 def essential_pages(dirty: Runs, spec: VmSpec) -> Runs:

@@ -23,7 +23,8 @@ from agent.memory.page_runs import NO_PAGES, Pages, Runs, batches, union
 from agent.migration.dialing import PEER_TIMEOUT_S
 from agent.migration.postcopy import wire
 from agent.migration.postcopy.io.final_scan import FinalScan
-from agent.migration.postcopy.receipts import SendWindow
+from agent.migration.postcopy.io.socket_options import PROGRESS_INTERVAL_S, send_all
+from agent.migration.postcopy.receipts import SendWindow, first_window_max
 from agent.migration.postcopy.scheduler import PageScheduler
 from agent.migration.postcopy.source import LATE_PAGES_BUDGET_S
 from agent.migration.stream.io.pages import allocate_buffer, gather
@@ -81,6 +82,7 @@ class PageServer:
         self._window = SendWindow()
         self._fault_credit_s = 0.0
         self._is_fetching = False
+        self._connect_s = 0.0
         self._late_sent_at = 0.0
         self._late_s = 0.0
         """How long the late pages took to be confirmed."""
@@ -118,13 +120,23 @@ class PageServer:
         return union(scan.discarded, late.absent)
 
     def serve(
-        self, sock: socket.socket, stop: threading.Event, rate_bytes_per_s: int = 0
+        self,
+        sock: socket.socket,
+        stop: threading.Event,
+        rate_bytes_per_s: int = 0,
+        connect_s: float = 0.0,
     ) -> tuple[CloseReason, str]:
-        """Serve until the connection ends, `stop` is set or the socket is shut down."""
+        """Serve until the connection ends, `stop` is set or the socket is shut down.
+
+        `connect_s` is how long it took to open the connection.
+        """
+        self._connect_s = connect_s
         self._scheduler.reset()
         self._window = SendWindow()
         self._heard_at = time.monotonic()
         self._push_pages_max = batch_pages(rate_bytes_per_s, PAGE_BYTES, PUSH_PAGES)
+        if rate_bytes_per_s:  # the target must not wait for more than a second between batches
+            self._push_pages_max = min(self._push_pages_max, rate_bytes_per_s // PAGE_BYTES or 1)
         self._bucket = TokenBucket(rate_bytes_per_s, time.monotonic())
         credit_bytes = FAULT_CREDIT_BATCHES * self._push_pages_max * PAGE_BYTES
         self._fault_credit_s = credit_bytes / rate_bytes_per_s if rate_bytes_per_s else 0.0
@@ -167,7 +179,7 @@ class PageServer:
     def _silent_s(self, now: float) -> float:
         """Return for how long the target has owed a receipt, its bitmap or its last message."""
         if self._scheduler.remaining or self._window.awaits_receipt:
-            return self._window.silent_s(now)
+            return min(self._window.silent_s(now), now - self._heard_at)
         return now - max(self._heard_at, self._committed_at)
 
     def _read_final_message(
@@ -228,7 +240,8 @@ class PageServer:
             self._window.on_receipt(now)
         else:
             late_s = now - self._late_sent_at
-            self._window.start(late_s, now)
+            late_pages = 0 if self._late is None else self._late.to_send.pages
+            self._window.start(late_s, now, first_window_max(late_pages, late_s - self._connect_s))
             self._late_s = self._late_s or late_s
 
     # ---- Sending
@@ -284,9 +297,13 @@ class PageServer:
         head = wire.encode(self._attempt, kind, numbers, payload)
         if kind in (wire.Kind.PAGES, wire.Kind.ZEROS):
             self._window.on_sent(len(numbers), time.monotonic())
-        sock.sendall(head, socket.MSG_MORE if len(payload) else 0)
+        send_all(sock, head, socket.MSG_MORE if len(payload) else 0, self._is_heard)
         if len(payload):
-            sock.sendall(payload.data.cast("B"))
+            send_all(sock, payload.data.cast("B"), 0, self._is_heard)
         sent_bytes = len(head) + payload.nbytes
         self._wire_bytes += sent_bytes
         self._bucket.spend(time.monotonic(), sent_bytes)
+
+    def _is_heard(self) -> bool:
+        """The serving thread reads the socket while another sends the late pages."""
+        return time.monotonic() - self._heard_at <= PROGRESS_INTERVAL_S

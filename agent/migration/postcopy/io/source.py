@@ -6,7 +6,6 @@ import asyncio
 import contextlib
 import socket
 import ssl
-import struct
 import threading
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
@@ -29,7 +28,11 @@ from agent.migration.io.load_meter import LoadMeter
 from agent.migration.postcopy.events import PostcopyConnected, PostcopyDisconnected, PostcopyServed
 from agent.migration.postcopy.io.final_scan import FinalScan
 from agent.migration.postcopy.io.page_server import CloseReason, PageServer
-from agent.migration.postcopy.io.socket_options import configure_socket
+from agent.migration.postcopy.io.socket_options import (
+    PROGRESS_INTERVAL_S,
+    configure_socket,
+    set_timeout,
+)
 from agent.vm.io.instance import VmInstance
 from protocol.auth.io.authenticator import NO_SECRET, Authenticator
 from protocol.errors import ClusterError, PeerUnreachable
@@ -160,7 +163,7 @@ class PostcopySource:
         attempt = self._order.attempt
         while not self._stop.is_set():
             try:
-                self._sock, network = await self._connect()
+                self._sock, network, connect_s = await self._connect()
             except ClusterError as error:
                 self._last_error = str(error)
                 if isinstance(error, handshake.UnknownAttempt) and self._first_connected.is_set():
@@ -175,7 +178,7 @@ class PostcopySource:
                 self._feed(PostcopyConnected(attempt))
                 rate = self._rates.get(network, 0)
                 job = asyncio.create_task(
-                    asyncio.to_thread(self._server.serve, self._sock, self._stop, rate)
+                    asyncio.to_thread(self._server.serve, self._sock, self._stop, rate, connect_s)
                 )
                 self._vm.use(job)
                 close_reason, self._last_error = await asyncio.shield(job)
@@ -195,8 +198,8 @@ class PostcopySource:
             if close_reason is CloseReason.OVER:
                 return
 
-    async def _connect(self) -> tuple[socket.socket, NetworkName]:
-        """Connect on the first network that responds."""
+    async def _connect(self) -> tuple[socket.socket, NetworkName, float]:
+        """Connect on the first network that responds. Also return how long that one took."""
         order, failures = self._order, []
         remote = dict(order.target.endpoint.addresses)
         for network in self._networks:
@@ -204,10 +207,11 @@ class PostcopySource:
                 continue
             try:
                 async with timeouts.timeout(CONNECT_TIMEOUT_S):
+                    began_s = boottime()
                     sock = await self._connect_on(network, remote[network])
                     # The next call means that this network has failed, so it is tried last.
                     self._networks = reconnect_order(self._networks, network)
-                    return sock, network
+                    return sock, network, boottime() - began_s
             except handshake.UnknownAttempt:
                 raise
             except (ClusterError, TimeoutError) as error:
@@ -223,7 +227,10 @@ class PostcopySource:
         )
         sock.setblocking(True)
         # An encrypted socket blocks for the rest of a record, which a silent target never sends.
-        sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVTIMEO, struct.pack("ll", PEER_TIMEOUT_S, 0))
+        set_timeout(sock, socket.SO_RCVTIMEO, PEER_TIMEOUT_S)
+        set_timeout(sock, socket.SO_SNDTIMEO, PROGRESS_INTERVAL_S)
+        # The kernel would also give up on a link that is only slow: see `send_all`.
+        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, 0)
         return sock
 
 

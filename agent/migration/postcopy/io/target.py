@@ -12,6 +12,7 @@ import threading
 import time
 from collections.abc import Callable
 from dataclasses import replace
+from functools import partial
 
 import numpy as np
 
@@ -21,7 +22,15 @@ from agent.memory.io import uffd_missing
 from agent.memory.io.compare_tracker import COMPARE
 from agent.memory.io.running_digest import RunningDigest
 from agent.memory.io.uffd_missing import FaultHandler
-from agent.memory.page_runs import Pages, Runs, marked_among, no_runs, runs_from_numbers, union
+from agent.memory.page_runs import (
+    NO_PAGES,
+    Pages,
+    Runs,
+    marked_among,
+    no_runs,
+    runs_from_numbers,
+    union,
+)
 from agent.migration.io.load_meter import LoadMeter
 from agent.migration.postcopy import wire
 from agent.migration.postcopy.events import (
@@ -33,13 +42,18 @@ from agent.migration.postcopy.events import (
     PostcopyDone,
 )
 from agent.migration.postcopy.fetch_meter import REPORT_INTERVAL_S, FetchMeter
-from agent.migration.postcopy.io.socket_options import configure_socket, receive_into
+from agent.migration.postcopy.io.socket_options import (
+    PROGRESS_INTERVAL_S,
+    configure_socket,
+    receive_into,
+    set_timeout,
+)
 from agent.migration.stream.io.pages import allocate_buffer
 from agent.vm.io.instance import VmInstance
 from protocol.codec import encode_frame
 from protocol.errors import BadBatch, ClusterError
 from protocol.io.os_errors import in_words
-from protocol.messages import Abandoned, Message, PageRequest, PagesComplete
+from protocol.messages import Abandoned, Message, OutstandingPages, PageRequest, PagesComplete
 from protocol.names import PAGE_BYTES, AttemptId
 from protocol.units import plural
 
@@ -92,6 +106,7 @@ class PostcopyTarget:
         self._missing_count = 0
         self._load_meter = LoadMeter()
         self._meter = FetchMeter()
+        self._is_receiving = False
         self._report_timer: asyncio.TimerHandle | None = None
         self._error = ""
         self._faults: FaultHandler | None = None
@@ -178,6 +193,7 @@ class PostcopyTarget:
         """Take a new connection from the source, replacing any earlier one."""
         configure_socket(sock)
         sock.setblocking(True)
+        set_timeout(sock, socket.SO_RCVTIMEO, PROGRESS_INTERVAL_S)
         with self._lock:
             self._shutdown_socket()
             self._sock = sock
@@ -218,7 +234,9 @@ class PostcopyTarget:
                 self._missing_count,
                 self._meter.record(now),
                 self._meter.has_long_wait(now),
+                self._is_receiving,
             )
+            self._is_receiving = False
         self._feed(progress)
 
     def _request_if_ready(self) -> None:
@@ -326,7 +344,8 @@ class PostcopyTarget:
         numbers = wire.decode_numbers(head, number_bytes, len(self._missing))
         content = staging[: head.payload_bytes // PAGE_BYTES]
         if len(content):
-            receive_into(sock, content.reshape(-1).view(np.uint8).data)
+            payload = content.reshape(-1).view(np.uint8).data
+            receive_into(sock, payload, partial(self._on_slow_pages, sock))
         if wire.batch_checksum(number_bytes, content) != head.checksum:
             raise BadBatch(f"checksum mismatch in a batch of {plural(head.pages, 'page')}")
         if head.kind in (wire.Kind.PAGES, wire.Kind.ZEROS):
@@ -340,6 +359,14 @@ class PostcopyTarget:
                 with self._lock:
                     self._send_receipt(sock)
             self._apply_late_pages(head.kind, numbers, content)
+
+    def _on_slow_pages(self, sock: socket.socket) -> None:
+        """Keep both ends waiting for a batch that was sized for a faster link."""
+        with self._lock:
+            if sock is self._sock:
+                self._is_receiving = True
+                self._meter.on_pages(NO_PAGES, 0, time.monotonic())
+                self._send(OutstandingPages(self._attempt, 0, b"", is_last=False))
 
     def _apply_late_pages(self, kind: wire.Kind, numbers: Pages, content: wire.Content) -> None:
         """Apply a batch of late pages.

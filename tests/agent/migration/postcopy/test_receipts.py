@@ -5,7 +5,12 @@ from statistics import median
 
 import pytest
 
-from agent.migration.postcopy.receipts import QUEUE_SHARE_MIN, QueueShare, SendWindow
+from agent.migration.postcopy.receipts import (
+    QUEUE_SHARE_MIN,
+    QueueShare,
+    SendWindow,
+    first_window_max,
+)
 from protocol.errors import BadBatch
 from protocol.names import PAGE_BYTES
 
@@ -74,6 +79,49 @@ def test_queue_on_a_long_link_does_not_grow_with_its_round_trip(bytes_per_s, rou
     _, queued = transfer(pages_per_s, lambda _: round_trip_s)
 
     assert median(queued[len(queued) // 2 :]) / pages_per_s <= 0.015
+
+
+def waits_on(pages_per_s, window, duration_s):
+    """Return for each batch when it was sent, and how long a faulted page would wait behind it.
+
+    `pages_per_s` is a function of the time, and the round trip is half a millisecond.
+    """
+    receipts = deque()
+    waits = []
+    now = idle_at = 0.0
+    while now < duration_s:
+        while pages := window.allowed_pages(PAGES_MAX):
+            window.on_sent(pages, now)
+            idle_at = max(idle_at, now)
+            for _ in range(pages):
+                idle_at += 1 / pages_per_s(idle_at)
+            receipts.append(idle_at + 0.0005)
+            waits.append((now, idle_at - now))
+        now = receipts.popleft()
+        window.on_receipt(now)
+    return waits
+
+
+@pytest.mark.parametrize("slow_pages_per_s", [1, 4, 60, 600])
+def test_window_shrinks_with_the_first_receipts_of_a_link_that_has_slowed(slow_pages_per_s):
+    window = SendWindow()
+    window.start(0.0005, 0.0)
+    waits = waits_on(
+        lambda now: 30_000 if now < 1 else slow_pages_per_s, window, 3 + 400 / slow_pages_per_s
+    )
+
+    later_waits_s = [wait_s for sent_at, wait_s in waits if sent_at > 2]
+    assert 0 < max(later_waits_s) * slow_pages_per_s <= max(5, 0.1 * slow_pages_per_s)
+
+
+@pytest.mark.parametrize("pages_per_s", [1, 4, 60])
+def test_first_window_is_small_if_the_late_pages_were_slow(pages_per_s):
+    window = SendWindow()
+    window.start(1 / pages_per_s, 0.0, first_window_max(1, 1 / pages_per_s))
+
+    waits = waits_on(lambda _: pages_per_s, window, 60)
+
+    assert max(wait_s for _, wait_s in waits) <= 1.1 + 7 / pages_per_s
 
 
 def share_after(pages_of_trials):

@@ -38,7 +38,7 @@ from agent.migration.postcopy.events import (
     StopWorker,
     Superseded,
 )
-from agent.migration.postcopy.source import build_late_pages_action
+from agent.migration.postcopy.source import build_late_pages_action, gap_pages
 from agent.migration.source import DIGEST_MISMATCH, step
 from agent.migration.source_states import (
     AbortedLocally,
@@ -328,3 +328,12 @@ def test_serving_source_emits_only_known_action_types() -> None:
     for state, event in TARGET_GONE:
         _, actions = step(state, event, ORDER, here(), 2.0)  # type: ignore[arg-type]
         assert {type(action) for action in actions} <= known
+
+
+@pytest.mark.parametrize(
+    ("bytes_per_s", "expected"), [(0, 0), (25e6, 0), (125e6, 0), (6e8, 1), (5e9, 2)]
+)
+def test_clean_pages_are_fetched_only_on_a_link_where_that_is_faster(bytes_per_s, expected):
+    record = RoundRecord(0, 10**7, 0, int(bytes_per_s), 1.0, 0)
+
+    assert gap_pages((record,)) == expected

@@ -190,6 +190,9 @@ def test_grace_period_runs_from_the_last_page_whatever_the_connection_does() -> 
     state, _ = step(state, FetchProgressed(A, 6, FETCHED), ORDER, here(), 9.0)
     assert deadline_s(state, limits) == 39.0
 
+    state, _ = step(state, FetchProgressed(A, 6, FETCHED, is_receiving=True), ORDER, here(), 20.0)
+    assert deadline_s(state, limits) == 50.0
+
 
 def test_silent_source_that_has_left_the_view_is_given_up_sooner() -> None:
     assert deadline_s(LEFT, Limits()) == 1.0 + PEER_TIMEOUT_S

@@ -165,11 +165,11 @@ def test_each_dirty_page_is_either_sent_or_discarded(
     assert sets[1] | sets[2] <= early | late
 
 
-def test_small_gaps_between_discarded_pages_are_discarded_too() -> None:
-    near, far = 5 + wire.GAP_PAGES + 1, 5 + wire.GAP_PAGES + 2
+def test_only_gaps_up_to_the_given_size_are_discarded_too() -> None:
+    dirty = runs_from_numbers(np.array([5, 8, 12]))
 
-    assert wire.pages_to_discard(runs_from_numbers(np.array([5, near])), SPEC).pages == near - 5 + 1
-    assert wire.pages_to_discard(runs_from_numbers(np.array([5, far])), SPEC).pages == 2
+    assert wire.pages_to_discard(dirty, SPEC).numbers().tolist() == [5, 8, 12]
+    assert wire.pages_to_discard(dirty, SPEC, 2).numbers().tolist() == [5, 6, 7, 8, 12]
 
 
 @pytest.mark.parametrize(("most_pages", "travel"), [(1, [0]), (2, [0, 40, 41])])

@@ -8,10 +8,12 @@ import threading
 from contextlib import closing, contextmanager
 from dataclasses import replace
 
+import pytest
+
 from agent.memory.io.guest_memory import VmMemory
 from agent.memory.page_runs import all_pages
 from agent.migration.postcopy import wire
-from agent.migration.postcopy.io import page_server
+from agent.migration.postcopy.io import page_server, socket_options
 from agent.migration.postcopy.io.page_server import CloseReason, PageServer
 from agent.migration.postcopy.io.socket_options import receive_into
 from agent.migration.postcopy.receipts import BATCH_PAGES_MIN
@@ -144,3 +146,34 @@ def test_connection_is_given_up_when_receipts_stop(monkeypatch):
     monkeypatch.setattr(page_server, "PEER_TIMEOUT_S", 0)
     with fetching() as (_, _, serving):
         assert serving.result(20)[0] is CloseReason.BROKEN
+
+
+def test_pages_of_a_slow_batch_are_noted_before_it_is_complete(monkeypatch):
+    monkeypatch.setattr(socket_options, "PROGRESS_INTERVAL_S", 0)
+    here, there = socket.socketpair()
+    with here, there:
+        socket_options.set_timeout(there, socket.SO_RCVTIMEO, 0.001)
+        pages = [bytes([number]) * PAGE_BYTES for number in range(4)]
+        unsent = iter(pages)
+        received = memoryview(bytearray(len(pages) * PAGE_BYTES))
+
+        def send_next_page():
+            here.sendall(next(unsent))
+
+        send_next_page()
+        receive_into(there, received, send_next_page)
+
+    assert received == b"".join(pages)
+
+
+def test_blocked_sender_gives_up_only_once_the_target_is_silent(monkeypatch):
+    monkeypatch.setattr(socket_options, "PEER_TIMEOUT_S", 0)
+    here, there = pair()
+    with here, there:
+        socket_options.set_timeout(here, socket.SO_SNDTIMEO, 0.001)
+        answers = [True, True, False]
+
+        with pytest.raises(TimeoutError):
+            socket_options.send_all(here, bytes(PAGES * PAGE_BYTES), 0, lambda: answers.pop(0))
+
+    assert answers == []
