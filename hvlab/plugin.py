@@ -84,15 +84,8 @@ def _may_have_labs() -> bool:
     return "hvlab.lab" in sys.modules
 
 
-def _renew_redirects() -> None:
-    """Other plugins reset the module `socket` between the phases of tests."""
-    if redirects := sys.modules.get("hvlab.io.redirects"):
-        redirects.renew()
-
-
 @hook_wrapper
 def pytest_fixture_setup(request: pytest.FixtureRequest) -> Generator[None, object, object]:
-    _renew_redirects()
     before = {}
     if _may_have_labs():
         from hvlab._plugin.lab_uses import holdings_by_lab
@@ -103,7 +96,6 @@ def pytest_fixture_setup(request: pytest.FixtureRequest) -> Generator[None, obje
         from hvlab._plugin.lab_uses import after_fixture
 
         after_fixture(request, before)
-        request.addfinalizer(_renew_redirects)  # it runs before the fixture's own teardown
     return value
 
 
@@ -127,7 +119,6 @@ def pytest_runtest_teardown(item: pytest.Item) -> None:
 def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
     """Fail a test that passed despite a violation, an unfired fault or a call never awaited."""
     item.stash[IS_RUNNING] = True
-    _renew_redirects()
     try:
         yield
     except Exception as failure:

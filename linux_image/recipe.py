@@ -109,9 +109,10 @@ done
 [ -e /run/status ] || crun kill program 9
 """,
     # The lab's DHCP server sends the VM's name, and in option 224 the lab's ssh key. Option 225 has
-    # the address in 127/8 at which clients reach the VM. The guest announces that one, so that a
-    # client which follows it stays on the machine. The route to 127.A.B.0 tells the VM switch so:
-    # see lab/net/vmswitch/guest_addresses.py.
+    # the address in 127/8 at which clients reach the VM. The interface gets only that one, so that
+    # a client which follows what a server announces stays on the machine. The leased address is a
+    # local route, which no program lists: the gateway needs it, and so do guests that drop 127/8.
+    # The route to 127.A.B.0 tells the VM switch all this: see lab/net/vmswitch/guest_addresses.py.
     "etc/dhcp-event": """#!/bin/sh
 [ "$1" = bound ] || exit 0
 [ -z "$opt224" ] || echo "$opt224" | xxd -r -p >/root/.ssh/authorized_keys
@@ -126,9 +127,13 @@ if [ -n "$opt225" ]; then
     ip address add "$announced/24" dev "$interface" scope global
     ip route add "${announced%.*}.0/24" dev "$interface" src "$announced" table local
     ip route add local "${announced%.*}.0" dev lo table local
+    ip route add local "$ip" dev lo table local
+    ip route add "${ip%.*.*}.0.0/16" dev "$interface" src "$ip"
+    ip route add broadcast "${ip%.*.*}.255.255" dev "$interface" table local
+else
+    ip address add "$ip/${mask:-24}" dev "$interface"
 fi
 echo "$announced ${hostname:-linux}" >>/etc/hosts
-ip address add "$ip/${mask:-24}" dev "$interface"
 [ -z "$router" ] || ip route add default via "${router%% *}" src "$announced"
 : >/run/bound
 [ ! -p /run/integration ] || echo 1<>/run/integration

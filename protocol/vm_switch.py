@@ -7,7 +7,7 @@ So does a named client for its frames, and starts with `ClientOf`.
 
 import json
 import struct
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Network
 from typing import get_args
@@ -174,10 +174,16 @@ def guest_address(address: str) -> IPv4Address:
     """Return the address that DHCP leases to the guest of the VM at `address`.
 
     Not every guest can use an address in 127/8, so on the loopback fabric 127.A.B.C is 10.127.B.C.
-    The built-in image has both.
+    It must not be shown outside the lab, because the machine would route it to its real network.
     """
     outer = IPv4Address(address)
     return IPv4Address(bytes((10, 127)) + outer.packed[2:]) if outer.is_loopback else outer
+
+
+def shown_addresses(reported: Iterable[str], address: str) -> list[str]:
+    """Return the addresses that a guest reports, with the VM's `address` for the leased one."""
+    leased = str(guest_address(address)) if address else ""
+    return list(dict.fromkeys(address if each == leased else each for each in reported))
 
 
 def mac_address(address: str) -> bytes:

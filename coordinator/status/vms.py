@@ -27,6 +27,7 @@ from protocol.names import Hold, ResourceState
 from protocol.vm_files import local_node
 from protocol.vm_settings.drives import HardDrive
 from protocol.vm_settings.table import GENERATED_SPEC_SETTINGS, spec_values
+from protocol.vm_switch import shown_addresses
 from protocol.workload import format_workload
 
 
@@ -97,7 +98,7 @@ def vm_data(
         "guest_contact": contact,
         "heartbeat": contact if row.settings.heartbeat_service else contact and "Disabled",
         "guest_name": exchanged.name or None,
-        "guest_addresses": list(exchanged.addresses),
+        "guest_addresses": shown_addresses(exchanged.addresses, row.spec.address),
         "uptime_s": None if started_at is None else max(0.0, state.steady - started_at),
         "reason": f"Paused because {now.pause_reason}" if now.pause_reason else stored["reason"],
         "running": now.running,

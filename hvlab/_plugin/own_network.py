@@ -27,7 +27,7 @@ def enter_own_network(name: str) -> None:
             remedy = "disable the plugin that has started a thread"
         raise pytest.UsageError(
             f"--hvlab-client cannot create its namespaces ({error.strerror}): {remedy}, or leave "
-            "the option out and call Lab.redirect_clients"
+            "the option out and use the addresses that Lab.wait_for_port returns"
         ) from error
     os.environ["no_proxy"] = os.environ["NO_PROXY"] = "*"
     LabClients.name_of_this_process = name

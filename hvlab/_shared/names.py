@@ -37,10 +37,9 @@ from protocol.guest_ports import SERVICES
 from protocol.io import private_network, timeouts
 from protocol.io.owner_gate import LOSS_TAG, REFUSAL_TAG
 from protocol.io.packages import ACCELERATOR_VARIABLE, child_environment
-from protocol.io.port_holders import is_held_by_host
 from protocol.io.processes import PipedChild, kill_group, start_child
 from protocol.version import VERSION
-from protocol.vm_switch import CLIENT_NAME_SERVER, guest_address, host_label
+from protocol.vm_switch import CLIENT_NAME_SERVER, host_label
 
 __all__ = [
     "ACCELERATOR_VARIABLE",
@@ -78,10 +77,8 @@ __all__ = [
     "client_command",
     "convert_image",
     "find_site",
-    "guest_address",
     "host_label",
     "in_thread",
-    "is_held_by_host",
     "kill_group",
     "pack_files",
     "private_network",

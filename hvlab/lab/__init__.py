@@ -16,7 +16,6 @@ from typing import Any, Self
 
 from hvlab._shared import in_thread
 from hvlab.errors import Refused, is_expected
-from hvlab.io import redirects
 from hvlab.lab._faults import LabFaults
 from hvlab.lab._guests import LabGuests
 from hvlab.lab._lifetime import OPEN, Lifetime
@@ -163,9 +162,6 @@ class Lab(LabVms, LabFaults, LabGuests, LabScripts):
             OPEN.remove(self._lifetime)
         self._lifetime.abandon()
         self._lifetime.note_refusals()
-        if self._redirects is not None:
-            redirects.end(self._redirects)
-            self._redirects = None
         self._forwards.end()
         self._connection.close()
 

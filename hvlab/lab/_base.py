@@ -9,7 +9,6 @@ from urllib.parse import quote
 
 from hvlab._shared import Command
 from hvlab.errors import LabError, in_python_terms, is_expected
-from hvlab.io import redirects
 from hvlab.io.api import Api
 from hvlab.io.guest_ports import PortForwards
 from hvlab.lab._check import Check
@@ -63,7 +62,6 @@ class LabBase:
             is_of_plugin=_command is not None,
         )
         self._lifetime.calls.watch(self)
-        self._redirects: redirects.Redirects | None = None
         self._forwards = PortForwards()
         self.nodes: tuple[str, ...] = ()
         """The names of the nodes."""

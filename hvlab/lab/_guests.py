@@ -8,7 +8,6 @@ from typing import Any
 
 from hvlab._shared import SERVICES, host_label, in_thread
 from hvlab.errors import Refused, is_expected
-from hvlab.io import redirects
 from hvlab.io.guest_ports import PortProbe, find_port
 from hvlab.io.program_exec import exec_script, run_in_program
 from hvlab.io.program_output import read_output, require_program
@@ -149,19 +148,3 @@ class LabGuests(LabBase):
         apis = ",".join(self.apis)
         client = await in_thread(lambda: self._lifetime.clients.add(name, site, apis, image))
         return self._lifetime.calls.watch(client)
-
-    async def redirect_clients(self) -> None:
-        """Let this process reach the Linux VMs by the names and addresses that their guests use.
-
-        That is for clients which learn them from a server. It replaces functions of the module
-        `socket` until the lab ends, so it does not affect clients in C, or other processes.
-
-        ```python
-        await lab.redirect_clients()
-        ```
-        """
-        if self._redirects is None:
-            await in_thread(self._connection.find_site)  # it must be a lab of this machine
-            self._redirects = redirects.Redirects(self._connection.read_vms, self._reach)
-            redirects.begin(self._redirects)
-        self._redirects.learn(await self._api.get("/vms"))

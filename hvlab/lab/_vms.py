@@ -63,8 +63,6 @@ class LabVms(LabObservation):
         if new.is_completed_later:
             body["start"] = False
         row = await self._api.post("/vms", {key: x for key, x in body.items() if x is not None})
-        if self._redirects is not None:  # it may have the name or the address of a deleted VM
-            self._redirects.learn(await self._api.get("/vms"))
         if new.is_completed_later:
             await self._complete_vm(name, row["node"], new)
         waits = new.starts and new.waits

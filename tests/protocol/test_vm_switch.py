@@ -13,6 +13,7 @@ from protocol.vm_switch import (
     Watch,
     encode,
     guest_address,
+    shown_addresses,
 )
 
 
@@ -36,3 +37,14 @@ def test_invalid_message_is_a_bad_frame(data):
 def test_ports_are_forwarded_only_on_loopback():
     assert str(guest_address("127.9.101.254")) == "10.127.101.254"
     assert str(guest_address("10.0.1.254")) == "10.0.1.254"
+
+
+@pytest.mark.parametrize(
+    "reported",
+    [["127.9.101.254"], ["127.9.101.254", "10.127.101.254"], ["10.127.101.254"]],
+    ids=["built-in image", "saved by 0.10.0", "custom guest"],
+)
+def test_leased_address_of_the_loopback_fabric_is_never_shown(reported):
+    shown = shown_addresses([*reported, "192.0.2.9"], "127.9.101.254")
+
+    assert shown == ["127.9.101.254", "192.0.2.9"]

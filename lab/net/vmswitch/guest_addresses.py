@@ -1,8 +1,9 @@
 """Finds out which of its two addresses a guest on the loopback fabric announces.
 
-Every guest has the inner address 10.127.B.C. The built-in image puts the outer address 127.A.B.C,
-which clients use, before it. A custom kernel does not, nor does a guest that an earlier release
-has saved: its servers may be bound to the inner address, and it may drop all packets of 127/8.
+Every guest answers at the inner address 10.127.B.C, which the machine would route to its real
+network. So the built-in image shows its programs only the outer address 127.A.B.C, which clients
+use. A custom kernel does not, nor does a guest that an early release has saved: its servers may be
+bound to the inner address, and it may drop all packets of 127/8.
 
 A resumed guest sends no DHCP request, so the switch asks by ARP. A guest that announces the outer
 address also answers for 127.A.B.0. The request for the inner address follows, and every guest

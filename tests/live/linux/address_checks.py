@@ -1,13 +1,15 @@
 """The test that test_linux_addresses.py runs, as a user would, where only loopback exists."""
 
-import asyncio
 import os
+import re
 import socket
 import struct
+from ipaddress import ip_address
 
 import pytest
 
 from hvlab import Inconclusive, Lab, NotSeen
+from protocol.vm_switch import guest_address
 
 TOPOLOGY = """
 name: addresses
@@ -28,17 +30,17 @@ def ask(address, request=b"PING\r\n"):
 
 async def test_addresses():
     fabric = os.environ["FABRIC"]
-    originals = [socket.getaddrinfo, socket.socket.connect]
     with socket.create_server(("0.0.0.0", 8080)):  # only loopback exists here
         await check_lab(fabric)
-    assert [socket.getaddrinfo, socket.socket.connect] == originals
 
 
 async def check_lab(fabric):
     async with Lab(topology=TOPOLOGY, fabric=fabric, relay=fabric == "loopback") as lab:
         first = await lab.wait_for_port("db1", 6379)
         second = await lab.wait_for_port("db2", 6379)
+        assert ip_address(first[0]).is_loopback
         if fabric == "loopback":
+            await check_no_address_leaves_the_machine(lab)
             await check_one_address(lab, first, second)
             await check_announced_address(lab, first[0], second[0])
             await check_bound_servers(lab)
@@ -46,8 +48,30 @@ async def check_lab(fabric):
             await check_open_connection_outlasts_isolation(lab, first)
             check_dropped_request_is_a_verdict(lab, first)
         await check_multicast_and_routes(lab)
-        await check_redirects(lab)
         await check_probes(lab)
+
+
+async def check_no_address_leaves_the_machine(lab):
+    """Takes every address from what hvlab shows of a guest, and from what its programs can see."""
+
+    async def has_reported(_):
+        return (await lab.run("vm", "show", "db1"))["guest_addresses"]
+
+    await lab.expect(has_reported, within_s=60)
+    row = await lab.run("vm", "show", "db1")
+    source_towards = "ip route get {} | sed -n 's/.* src //p'"
+    commands = (
+        "hostname -i",
+        "cat /etc/hosts",
+        "ip -4 -o address",
+        source_towards.format("192.0.2.1"),
+        source_towards.format((await lab.run("vm", "show", "db2"))["address"]),
+    )
+    seen = (await lab.ssh("db1", "; ".join(commands))).stdout
+    addresses = set(re.findall(r"\b\d+\.\d+\.\d+\.\d+\b", f"{row} {seen}"))
+
+    assert row["guest_addresses"] == [row["address"]]
+    assert [address for address in addresses if not ip_address(address).is_loopback] == []
 
 
 async def check_one_address(lab, first, second):
@@ -58,7 +82,7 @@ async def check_one_address(lab, first, second):
 
 
 async def check_announced_address(lab, first, second):
-    assert (await lab.run("vm", "show", "db1"))["guest_addresses"][0] == first
+    assert (await lab.run("vm", "show", "db1"))["guest_addresses"] == [first]
     assert (await lab.ssh("db1", "hostname -i")).stdout.split() == [first]
     between_guests = (await lab.ssh("db2", "redis-cli -h db1 client info")).stdout
     assert f" addr={second}:" in between_guests
@@ -67,7 +91,8 @@ async def check_announced_address(lab, first, second):
 
 
 async def check_bound_servers(lab):
-    outer, inner = (await lab.run("vm", "show", "db1"))["guest_addresses"]
+    outer = (await lab.run("vm", "show", "db1"))["address"]
+    inner = guest_address(outer)
     for port, address in {6002: "127.0.0.1", 6000: outer, 6001: inner}.items():
         await lab.ssh("db1", f"httpd -h /www -p {address}:{port}")
 
@@ -128,34 +153,14 @@ def check_dropped_request_is_a_verdict(lab, address):
         judge_until_one_is_dropped()
 
 
-async def check_redirects(lab):
-    own = (await lab.run("vm", "show", "db1"))["guest_addresses"][-1]
-    with pytest.raises(OSError, match="unreachable"):
-        ask((own, 6379))
-
-    await lab.redirect_clients()
-
-    assert ask((own, 6379)) == "+PONG\r\n"
-    assert ask(("DB2", 6379)) == "+PONG\r\n"
-    assert "200 OK" in ask(("db1", 80), b"GET / HTTP/1.0\r\n\r\n")
-    reader, writer = await asyncio.open_connection(own, 6379)
-    writer.write(b"PING\r\n")
-    assert await reader.readline() == b"+PONG\r\n"
-    writer.close()
-    with pytest.raises(ConnectionRefusedError, match="ports="):
-        ask(("db1", 5432))
-    with socket.socket(type=socket.SOCK_DGRAM) as udp, pytest.raises(ConnectionRefusedError):
-        udp.sendto(b"", (own, 6379))
-
-
 async def check_probes(lab):
     async with await lab.fault("isolate", "db1"):
-        await lab.wait_for_port("db1", 6379, within_s=60)
+        address = await lab.wait_for_port("db1", 6379, within_s=60)
         # On other fabrics, this process connects to a forwarder. Either way, the fault is hit.
-        with pytest.raises(TimeoutError), socket.create_connection(("db1", 6379), 1) as client:
+        with pytest.raises(TimeoutError), socket.create_connection(address, 1) as client:
             assert os.environ["FABRIC"] != "loopback"
             client.recv(1)
-    assert ask(("db1", 6379)) == "+PONG\r\n"
+    assert ask(address) == "+PONG\r\n"
 
     async with await lab.fault("isolate", "node2"):
         with pytest.raises(NotSeen):

@@ -45,5 +45,4 @@ def test_guests_are_reached_and_refusals_are_listed(tmp_path, fabric):
 
     assert done.returncode == 0, done.stdout + done.stderr
     refusals = done.stdout.partition("connections that the lab refused")[2]
-    assert "db1 has no port 5432" in refusals
     assert ("must stay connected" in refusals) == (fabric == "loopback")

@@ -125,14 +125,13 @@ def test_restart_vm_waits_for_address_and_stop_vm_shuts_guest_down(lab, tmp_path
     with PowerShell(lab.api, drives=tmp_path, environ=lab.env) as ps:
         vm = f"Get-VM web -ComputerName {lab.data('vm', 'show', 'web')['node']}"
         ps(f"{vm} | Restart-VM -Force -Wait -For IPAddress -Timeout 110 -Delay 1")
-        outer, inner = lab.data("vm", "show", "web")["guest_addresses"]
+        (address,) = lab.data("vm", "show", "web")["guest_addresses"]
         addresses = f"({vm} | Get-VMNetworkAdapter).IPAddresses"
-        assert ps(addresses) == [outer, inner]
-        *masks, is_leased = ps(f"""$guest = Get-CimInstance -CimSession ({vm}).ComputerName `
+        assert ps(addresses) == [address]
+        mask, is_leased = ps(f"""$guest = Get-CimInstance -CimSession ({vm}).ComputerName `
                 -Namespace root/virtualization/v2 Msvm_GuestNetworkAdapterConfiguration
             $guest.Subnets; $guest.DHCPEnabled""")
-        for address, mask in zip((outer, inner), masks, strict=True):
-            assert f"inet {ip_interface(f'{address}/{mask}')} " in lab.ssh("ip address")
+        assert f"inet {ip_interface(f'{address}/{mask}')} " in lab.ssh("ip address")
         assert is_leased
         ps(f"{vm} | Disable-VMIntegrationService Key-Value*")
         assert ps(addresses) == []

@@ -290,13 +290,8 @@ static class VirtualizationClasses
     static Dictionary<string, string> Leases(Api api)
     {
         var mask = ClusterClasses.Mask(IPNetwork.Parse(api.List($"/networks").MaxBy(row => row.Long("role")).Str("subnet")));
-        return api.List($"/vms").SelectMany(vm => (vm.Bool("proxied"), vm.Str("guest"), vm.Str("address")) switch
-        {
-            // As guest_address in protocol/vm_switch.py: a Linux guest has a second address outside 127/8.
-            (true, "linux", var address) => new[] { (address, "255.255.255.0"), ($"10.127.{address.Split('.', 3)[2]}", "255.255.0.0") },
-            (true, _, var address) => new[] { (address, "255.255.255.0") },
-            (_, _, var address) => new[] { (address ?? "", mask) },
-        }).DistinctBy(lease => lease.Item1).ToDictionary();
+        return api.List($"/vms").Select(vm => (vm.Str("address") ?? "", vm.Bool("proxied") ? "255.255.255.0" : mask))
+            .DistinctBy(lease => lease.Item1).ToDictionary();
     }
 
     /// <summary>An integration service of each VM. A VM that is off or saved has no devices.</summary>
