@@ -19,7 +19,9 @@ _NO_SCHEDULER = Unemulated("all VMs share this machine's processors on equal ter
 _PLAIN_PROCESSORS = Unemulated(
     "its processors are plain cores of one NUMA node, with a fixed set of features", only_linux=True
 )
-_NO_BALLOON = Unemulated("it has no balloon driver", "give it static memory", only_linux=True)
+_NO_BALLOON = Unemulated(
+    "the guest has no balloon driver", "give it static memory", only_linux=True
+)
 
 
 def stored(default: _Value, label: str, help: str, changes: When, **more: Any) -> _Value:

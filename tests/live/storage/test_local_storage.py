@@ -19,7 +19,7 @@ timing: {{delay: 250ms, threshold: 12}}
 networks: {{lan: {{subnet: 10.0.1.0/24, gateway: true}}}}
 nodes: {{node1: , node2: , node3: }}
 vms:
-  web: {{memory: 9MiB, node: node1, workload: "ledger:rate=20/s", disk: {DISK_BYTES}, local: true}}
+  web: {{memory: 9MiB, node: node1, workload: "ledger:rate=20/s", disk: {DISK_BYTES}B, local: true}}
 """
 
 
