@@ -18,6 +18,7 @@ if TYPE_CHECKING:
 OUTAGE_TIMEOUT_S = 60.0
 """How long a command keeps polling while no coordinator answers."""
 
+APPLY_TIMEOUT_S = 10.0
 WAIT_TIMEOUT_S = 120.0
 CHECKPOINT_TIMEOUT_S = 3600.0
 
@@ -268,6 +269,24 @@ async def wait_for_row(
                 f"{describe(now)} after {timeout_s:g} s{reason_suffix(now)}: check again later"
             )
         await session.sleep()
+
+
+async def require_applied(
+    session: Session, reply: Data, url_path: str, describe_rest: Callable[[Data], str]
+) -> Data:
+    """Return the row of a stored change once `describe_rest` finds nothing left to do.
+
+    The API has waited already, but replies also if a fault keeps a node from applying the change.
+    """
+    if not describe_rest(reply):
+        return reply
+    return await wait_for_row(
+        session,
+        url_path,
+        lambda row: not describe_rest(row),
+        lambda row: f"the change is stored, but {describe_rest(row)}",
+        APPLY_TIMEOUT_S,
+    )
 
 
 def reason_suffix(row: Mapping[str, Any]) -> str:

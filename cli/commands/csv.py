@@ -1,5 +1,6 @@
 """`hvlab csv`: Cluster Shared Volumes."""
 
+from collections.abc import Collection
 from typing import Annotated, Any
 
 import typer
@@ -10,8 +11,9 @@ from cli.paths import path
 from cli.render import storage as views
 from cli.results import watch_memory
 from cli.session import Command, Data, NoWait, Session, examples
-from cli.waiting import check_owner, wait_for_row
+from cli.waiting import check_owner, require_applied, wait_for_row
 from protocol.advice import advise
+from protocol.disks import VolumeAccess
 from protocol.error_codes import ErrorCode
 from protocol.vm_files import on_drive_c
 
@@ -171,6 +173,36 @@ async def move(
     return EXIT_OK
 
 
+def describe_rest(row: Data, old_mode: str = "", unaffected: Collection[str] = ()) -> str:
+    """Return what keeps a volume from being in its new state on every node, or ""."""
+    if row.get("resource_state") == "OnlinePending":
+        return f"{row['name']} is still being mounted"
+    late = [
+        each["node"]
+        for each in row["nodes"]
+        if each["access"] == old_mode and each["node"] not in unaffected
+    ]
+    return f"the access of {', '.join(late)} to {row['name']} is still {old_mode}" if late else ""
+
+
+async def require_mode(session: Session, reply: Data, what: str, on: bool) -> Data:
+    """Return the volume's row once no node has the mode that was left."""
+    old_modes = [VolumeAccess.DIRECT] if on else [VolumeAccess.REDIRECTED]
+    unaffected = [reply["owner"]]
+    if what == "maintenance":
+        old_modes = [*old_modes, VolumeAccess.REDIRECTED] if on else [VolumeAccess.MAINTENANCE]
+        unaffected = []
+    elif not on and any(each["access"] == old_modes[0].value for each in reply["nodes"]):
+        disk = await session.api.get(path("disks", reply["disk"]))
+        unaffected = [each["node"] for each in disk["paths"] if not each["up"]]
+
+    def describe(row: Data) -> str:
+        rests = (describe_rest(row, mode.value, unaffected) for mode in old_modes)
+        return next(filter(None, rests), "")
+
+    return await require_applied(session, reply, path("volumes", reply["name"]), describe)
+
+
 def set_mode(name: str, what: str, on: bool) -> Command:
     """Return the command that turns redirected access or maintenance mode on or off."""
 
@@ -186,6 +218,7 @@ def set_mode(name: str, what: str, on: bool) -> Command:
                     lambda now: now["state"] != "OfflinePending",
                     lambda now: f"{now['name']} is still being stopped",
                 )
+            row = await require_mode(session, row, what, on)
             return await watch.show(row, lambda: views.volume(row))
 
     return command
@@ -216,6 +249,7 @@ async def rename(
 ) -> int:
     """Rename a volume's folder on every node."""
     row = await session.api.post(path("volumes", name, "rename"), {"name": new_name})
+    row = await require_applied(session, row, path("volumes", new_name), describe_rest)
     session.show(row, lambda: [f"{name} is now at {on_drive_c(row['path'])}."])
     return EXIT_OK
 

@@ -8,6 +8,7 @@ from cli import clusters
 from cli.cluster_status import get_summary
 from cli.command import Prompter, api_command
 from cli.commands.drain import Node, drain_node, resume
+from cli.commands.quorum import describe_pending_votes
 from cli.commands.service import IgnorePersistentState, start_body
 from cli.commands.vm.setting_options import Given, parse_settings, setting_options
 from cli.confirmation import confirm
@@ -18,7 +19,7 @@ from cli.render import cluster, quorum
 from cli.results import OperationFailed, watch_memory
 from cli.session import Command, Data, NoWait, Session, examples
 from cli.settled import wait_for_started_nodes
-from cli.waiting import wait_for_node
+from cli.waiting import require_applied, wait_for_node
 from protocol.advice import describe_dead_node
 from protocol.error_codes import ErrorCode
 from protocol.units import parse_rate
@@ -194,6 +195,7 @@ async def weight(
 ) -> int:
     """Set whether a node has a quorum vote. It can host groups either way."""
     data = await session.api.patch(path("nodes", name), {"weight": votes})
+    data = await require_applied(session, data, "/quorum", describe_pending_votes)
     session.show(data, lambda: quorum.quorum(data))
     return EXIT_OK
 

@@ -10,6 +10,7 @@ from cli.confirmation import QUORUM_PHRASE, confirm_phrase
 from cli.errors import EXIT_OK, UsageError
 from cli.render import quorum
 from cli.session import Command, Data, Session, examples
+from cli.waiting import require_applied
 from protocol.names import QuorumMode
 from protocol.windows.cloud_witness import DEFAULT_ENDPOINT
 
@@ -47,6 +48,18 @@ def cloud_body(mode: QuorumMode, account: str, endpoint: str | None, folder: str
         raise UsageError(f"a cloud witness needs the mode {QuorumMode.NODE_AND_SHARE.value}")
     fields = {"kind": "Cloud", "account": account, "endpoint": endpoint, "path": folder}
     return {"mode": mode.value, "witness": {k: v for k, v in fields.items() if v is not None}}
+
+
+def describe_pending_votes(row: Data) -> str:
+    return "the votes have not changed on all nodes" if row["pending"] else ""
+
+
+def describe_rest(row: Data) -> str:
+    """Return what keeps a new quorum mode from being in force, or ""."""
+    witness = row["witness"]
+    if witness is not None and witness["votes"] and not witness["counted"]:
+        return f"no node holds the witness {witness['name']}"
+    return describe_pending_votes(row)
 
 
 def report(session: Session, data: Data) -> int:
@@ -119,7 +132,8 @@ def set_mode(
         body = cloud_body(mode, cloud_account, cloud_endpoint, witness)
 
     async def command(session: Session) -> int:
-        return report(session, await session.api.put("/quorum", body))
+        reply = await session.api.put("/quorum", body)
+        return report(session, await require_applied(session, reply, "/quorum", describe_rest))
 
     return command
 

@@ -90,7 +90,8 @@ def test_stop_of_a_saved_vm_says_that_the_saved_state_is_kept(api):
 
 
 def test_maintenance_waits_for_the_vms_of_the_volume_and_names_only_those(api):
-    api.respond("POST /volumes/Volume1/maintenance", (200, VOLUME))
+    in_maintenance = {**VOLUME, "nodes": [{"node": "node2", "access": "maintenance", "reason": ""}]}
+    api.respond("POST /volumes/Volume1/maintenance", (200, in_maintenance))
     api.respond("GET /vms/sql01", (200, {**VM, "state": "OfflinePending"}), (200, {**VM, **OFF}))
     log(api, ("sql01", "discarded"), ("other", "lost"))
 
