@@ -37,6 +37,8 @@ control block, one per VM, native byte order
       1024  reason     worker   exit reason: a length word, then UTF-8
       2048  failure    worker   why the held guest's state is not in its memory; same format
       3072  new name   agent    the VM's name, if no longer that of its memfd; same format
+      4080  reset      worker   when the guest's latest reboot began, ns; 0 if it had none
+      4088  rebooted   worker   when the guest was ready after that, ns; earlier until then
       4096  new spec   agent    the newest specification, as JSON; not mapped
 lease page, one per agent
   byte   0  end        agent    lease expiry in seconds, as a double
@@ -77,6 +79,8 @@ _CLOCK_UNCERTAINTY = 27
 _GUEST_BEHIND = 28
 _QEMU_STOPPED = 29
 _LOST_DATA = 30
+_RESET_AT = 510
+_REBOOTED_AT = 511
 _SPAN_LOG = 32
 _SPAN_WORDS = 3
 _SPAN_BEGAN, _SPAN_ENDED, _SPAN_HOLDS = range(_SPAN_WORDS)
@@ -303,6 +307,14 @@ class ControlBlock(_SharedPage):
         return self._words[_READY_AT]
 
     @property
+    def reset_ns(self) -> int:
+        return self._words[_RESET_AT]
+
+    @property
+    def rebooted_ns(self) -> int:
+        return self._words[_REBOOTED_AT]
+
+    @property
     def is_frozen(self) -> bool:
         return bool(self._words[_FROZEN])
 
@@ -396,6 +408,12 @@ class ControlBlock(_SharedPage):
         if readiness is Readiness.READY:
             self._words[_READY_AT] = now_ns
         self._words[_READINESS] = readiness.value
+
+    def set_reset(self, now_ns: int) -> None:
+        self._words[_RESET_AT] = now_ns
+
+    def set_rebooted(self, now_ns: int) -> None:
+        self._words[_REBOOTED_AT] = now_ns
 
     def set_frozen(self, is_frozen: bool) -> None:
         self._words[_FROZEN] = is_frozen

@@ -103,13 +103,15 @@ def find_disruptions(
     """Return the disruptions of all VMs, oldest first, also those that have not ended.
 
     A record has no clients. Their `outages` join the account, with the cause and node of the
-    disruption that explains them. Whoever judges the cluster alone turns `with_boots` off.
+    disruption that explains them. Whoever judges the cluster alone turns `with_boots` off, and
+    then gets neither a guest's boots nor its own reboots.
     """
     record, vms = identify(record)
     end_s = max((line.at for line in record.lines), default=0.0)
     account: list[Disruption] = []
     for vm in record.copies:
         account += _find_stops(record, vm, end_s, with_boots)
+        account += _find_reboots(record, vm) if with_boots else ()
         account += _find_disk_stalls(record, vm)
     account = [_under_its_name(each, vms.with_id(each.vm)) for each in account]
     account += [_explain_outage(outage, account) for outage in outages]
@@ -219,6 +221,34 @@ def _find_stops(record: Record, vm: str, end_s: float, with_boots: bool) -> Iter
         # A copy that wakes for a moment after its VM has failed over does not end the new span.
         if after is not None and after.span.ended_s >= last.span.ended_s:
             last = after
+
+
+def _find_reboots(record: Record, vm: str) -> Iterator[Disruption]:
+    """Yield the restarts that a Linux guest has made by itself, within one copy."""
+    for lines in record.copies[vm]:
+        last_lines = {line.reset_s: line for line in lines if line.reset_s is not None}
+        for reset_s, line in last_lines.items():
+            reboot = _until_rebooted(record, reset_s, line)
+            if reboot.until_s > record.lab.at:
+                at_s = max(reset_s, record.lab.at)
+                yield replace(reboot, at_s=at_s, length_s=reboot.until_s - at_s)
+
+
+def _until_rebooted(record: Record, reset_s: float, last: Guest) -> Disruption:
+    """`last` is the copy's last line of this reboot."""
+    reboot = Disruption(last.vm, "restart", reset_s, 0.0, cause="reboot", node=last.node)
+    if not last.reports_ready:
+        return replace(reboot, omits_boot=True)
+    if last.rebooted_s is not None:
+        return replace(reboot, length_s=last.rebooted_s - reset_s)
+    later = [
+        each
+        for each in _spans(record, last.vm)
+        if each.copy.copy != last.copy and each.span.began_s > reset_s
+    ]
+    if later and not later[0].copy.booted:  # it has migrated meanwhile
+        return _with_boot(reboot, later)
+    return replace(reboot, length_s=last.at - reset_s, has_ended=last.does == "gone")
 
 
 def _with_boot(restart: Disruption, later: Sequence[_CopySpan]) -> Disruption:

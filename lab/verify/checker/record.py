@@ -103,6 +103,12 @@ class Guest(Line):
     ready_s: float | None = None
     """When they first listened in this copy."""
 
+    reset_s: float | None = None
+    """When the guest's latest reboot within this copy began."""
+
+    rebooted_s: float | None = None
+    """When it was ready after that."""
+
     disk_since_s: float | None = None
     """When the oldest unanswered disk request was submitted."""
 

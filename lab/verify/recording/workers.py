@@ -137,7 +137,11 @@ class WorkerRecorder:
         # A guest that has just started publishes its step count at its first step boundary.
         has_steps = control.beat_ns >= control.changed_ns
         readiness = control.readiness
+        reset_ns = control.reset_ns
+        rebooted_ns = control.rebooted_ns
         fields = (
+            reset_ns,
+            rebooted_ns,
             worker.vm,
             readiness,
             state,
@@ -158,6 +162,8 @@ class WorkerRecorder:
             pids = filter(None, (worker.process.pid, control.tracked_pid))
             copy.starved_s = max(copy.starved_s, sum(map(run_queue_wait_s, pids)))
         ready_s = worker.to_boottime_s(control.ready_ns / 1e9) + self._offset_s
+        reset_s = worker.to_boottime_s(reset_ns / 1e9) + self._offset_s
+        rebooted_s = worker.to_boottime_s(rebooted_ns / 1e9) + self._offset_s
         has_boot = readiness is not Readiness.NO_BOOT
         guest = Guest(
             at=now_s + self._offset_s,
@@ -178,6 +184,8 @@ class WorkerRecorder:
             frozen=copy.is_frozen or None,
             reports_ready=readiness is not Readiness.UNKNOWN if has_boot else None,
             ready_s=ready_s if readiness is Readiness.READY else None,
+            reset_s=reset_s if reset_ns else None,
+            rebooted_s=rebooted_s if rebooted_ns > reset_ns else None,
             starved_s=copy.starved_s,
             disk_since_s=None if state == "gone" else copy.accesses.waiting_since_s(),
             ended_by=_ended_by(control) if state == "gone" else None,

@@ -163,6 +163,7 @@ async def test_time_goes_on_from_the_checkpoint_also_through_boots(lab):
     await lab.ssh("plain", "(sleep 1; reboot -f) >/dev/null 2>&1 &")
     await lab.expect(lambda now: not now.vms["plain"].ready, within_s=120)
     assert_moved(first, await offset_range(lab, redis_time), 0)
+    assert [each.cause for each in await lab.disruptions("plain", longer_than_s=60)] == ["reboot"]
 
 
 @pytest.mark.parametrize(("offset", "offset_s"), [("90s", 90), ("-2h", -7200)])

@@ -8,6 +8,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from agent.vm.io.control_block import Readiness
+from agent.vm.qemu.boot_loop import LASTING_MS
 from agent.vm.qemu.integration import (
     LINE_BYTES_MAX,
     Acknowledgement,
@@ -62,6 +63,9 @@ class GuestServices(Device):
         self._read_requests()
         self._read_s = 0.0
         self._is_pending = False
+        self._has_old_report = False
+        """The guest has reset, and its memory still has the report from before that."""
+
         self._time_sync = TimeSync()
         self._flags = ""
         self._flags_s = 0.0
@@ -96,6 +100,18 @@ class GuestServices(Device):
         self._control.set_guest_behind(self._has_services)
         self._read_requests()
 
+    def note_reset(self, now_ns: int) -> None:
+        """Publish the start of a reboot. The firmware's further resets belong to the same one."""
+        control = self._control
+        is_recent = now_ns - control.reset_ns < LASTING_MS * 1_000_000
+        if not (self._is_rebooting and (self._has_services or is_recent)):
+            control.set_reset(now_ns)
+        self._has_old_report = True
+
+    @property
+    def _is_rebooting(self) -> bool:
+        return self._control.reset_ns > self._control.rebooted_ns
+
     @property
     def is_frozen(self) -> bool:
         return self._requests.of(self._identity).is_frozen
@@ -114,7 +130,7 @@ class GuestServices(Device):
         began_s = time.time()
         lines = os.pread(self._context.shared.memory.fd, LINE_BYTES_MAX, 0)
         ended_s = time.time()
-        if is_due or self._control.readiness is not Readiness.READY:
+        if is_due or self._is_rebooting or self._control.readiness is not Readiness.READY:
             self._note_readiness(lines, now_ns, ran_s)
         if answer := read_acknowledgement(lines):
             self._time_sync.note_report(
@@ -134,6 +150,10 @@ class GuestServices(Device):
         is_ready = read_readiness(lines)
         if self._control.readiness is not Readiness.READY:
             self._control.set_readiness(_READINESS[is_ready], now_ns)
+        if is_ready is False:
+            self._has_old_report = False
+        elif self._is_rebooting and not self._has_old_report:
+            self._control.set_rebooted(now_ns)
         if self._ports is not None and (is_ready or ran_s >= BOOT_MAX_S):
             self._ports.update(read_ports(lines) or ())
 

@@ -550,6 +550,7 @@ class QemuWorker:
                 "The guest resets again and again: check its kernel, and give it more memory. "
                 f"{self._console.describe()}"
             )
+        self._services.note_reset(boottime_ns())
 
     def _reply(self, command: Command, state: WorkerState, now_ns: int) -> None:
         at_ns, self._changed_ns = self._changed_ns or now_ns, 0

@@ -66,6 +66,33 @@ def test_host_is_blamed_only_if_the_worker_waited_for_a_processor(starved_s, cau
     assert found.cause == cause
 
 
+def linux(at, **more):
+    return guest(at, span(0, at), reports_ready=True, ready_s=0, **more)
+
+
+def test_each_reboot_of_a_guest_is_a_restart_until_it_is_ready():
+    lines = [linux(2, reset_s=1), linux(4, reset_s=1, rebooted_s=3), linux(9, reset_s=8)]
+
+    assert account(*lines) == [
+        Disruption("vm1", "restart", 1, 2, "reboot", "node1"),
+        Disruption("vm1", "restart", 8, 1, "reboot", "node1", has_ended=False),
+    ]
+    assert find_disruptions(record(*lines), with_boots=False) == []
+
+
+def test_reboot_ends_on_the_node_to_which_the_guest_has_migrated():
+    source = guest(3, span(0, 2, "attempt"), does="gone", reports_ready=True, reset_s=1)
+    target = guest(9, span(2.5, 9), epoch=2, reports_ready=True, ready_s=6)
+
+    assert Disruption("vm1", "restart", 1, 5, "reboot", "node1") in account(source, target)
+
+
+def test_reboot_of_a_guest_that_reports_nothing_is_listed_without_its_boot():
+    (found,) = account(guest(2, span(0, 2), reports_ready=False, reset_s=1))
+
+    assert found.omits_boot
+
+
 def test_pause_before_the_record_is_left_out():
     assert account(guest(1, span(-9, -5, "suspend"), span(-3, 1, number=1))) == []
 
