@@ -30,6 +30,7 @@ from lab.bench.experiment.labs import OWN_LAB, LabChoice, Labs, lab_topology, sc
 from lab.bench.experiment.placement import PropertyUnavailable
 from lab.bench.experiment.progress import LAB_START_S, estimate_run_s, rough_time, time_left_s
 from lab.bench.experiment.results import write_results
+from lab.bench.experiment.running_lab import read_settings, require_same_settings
 from lab.bench.experiment.runs import RESULTS, Run, describe_outcome, setback
 from lab.bench.experiment.saved import JOURNAL, upgraded
 from lab.bench.experiment.stats import interleaved
@@ -78,12 +79,10 @@ def run_experiment(
             experiment = as_begun(experiment, design, folder, predict=predict, lab=lab)
             now = start_entry(experiment, predict=predict, lab=lab)
             is_complete = not _missing_runs(experiment, entries)
-            continues = _keep_or_set_aside(entries, now, folder, note, is_complete=is_complete)
+            continues = _keep_or_set_aside(entries, now, lab, folder, note, is_complete=is_complete)
         if not continues:
             entries = []
             whole_bytes = 0
-        elif lab.api:
-            note("warning: changes of the running lab since the earlier runs are not seen.")
         journal.truncate(whole_bytes)
         done = [entry for entry in entries if "case" in entry]
         todo = _missing_runs(experiment, entries)
@@ -118,7 +117,8 @@ def run_experiment(
             else:
                 note("To measure again, choose another folder with --output.")
         except KeyboardInterrupt:
-            note(f"Interrupted. Results so far are in {folder}; repeat the command to continue.")
+            effect = "measure again" if lab.api else "continue"
+            note(f"Interrupted. Results so far are in {folder}; repeat the command to {effect}.")
             raise
         finally:
             with uninterrupted():
@@ -180,6 +180,7 @@ def describe_run(run: Run, main_result: str = "copy_s") -> str:
 def _keep_or_set_aside(
     entries: Sequence[Run],
     now: Run,
+    lab: LabChoice,
     folder: Path,
     note: Callable[[str], None],
     *,
@@ -189,6 +190,8 @@ def _keep_or_set_aside(
     starts = [entry for entry in entries if "design" in entry]
     require_same_inputs(starts, now, folder)
     changes = "; ".join(changed_conditions(starts[-1], now))
+    if lab.api and not changes:  # its faults and the load of its other VMs cannot be compared
+        changes = "the running lab may have changed since"
     if not changes:
         return True
     if is_complete:
@@ -254,6 +257,7 @@ async def _run_all(
 ) -> None:
     async with Labs(experiment, lab, scratch) as labs:
         skipped = await _check_running_lab(experiment, labs) if lab.api else {}
+        settings = await read_settings(lab.api) if lab.api else {}
         for repeat, case in todo:
             if reason := skipped.get(case.name):
                 record(
@@ -262,6 +266,8 @@ async def _run_all(
                 continue
             testbed = await labs.testbed_for(case, predict=predict)
             run = await _run(testbed, case, experiment.warmup, predict)
+            if lab.api and run["outcome"] not in ("failed", "skipped"):
+                await require_same_settings(lab.api, settings)
             record({"case": case.name, "repeat": repeat, **run})
             if run["outcome"] in ("failed", "skipped"):  # it has not undone its changes
                 if lab.fabric == COMPOSE:  # only the host can replace the lab

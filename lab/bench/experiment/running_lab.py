@@ -3,13 +3,40 @@
 import secrets
 from dataclasses import dataclass, field
 
+from cli.io.client import Client
 from lab.bench.experiment.conditions import Unsupported
+from lab.bench.experiment.saved import changed_facts
 from lab.bench.experiment.testbed import Place, Testbed
 from lab.common.errors import LabError
 from lab.deploy.cluster import Cluster
 from lab.process.interrupts import uninterrupted
 from protocol.advice import advise
 from protocol.units import exact_size
+
+SETTINGS = {
+    "/nodes": ("migration_performance", "migration_slots", "migration_rate_bytes_per_s"),
+    "/networks": ("role", "metric", "migration_rate_bytes_per_s"),
+    "/volumes": ("redirected",),
+}
+"""With the cluster's properties, what decides a lab's results and can be changed while it runs."""
+
+
+async def read_settings(url: str) -> dict[str, object]:
+    api = Client(url)
+    properties = await api.get("/cluster/properties")
+    settings = {row["name"]: row["value"] for row in properties if row["writable"]}
+    for route, keys in SETTINGS.items():
+        for row in await api.get(route):
+            settings |= {f"{key} of {row['name']}": row[key] for key in keys}
+    return settings
+
+
+async def require_same_settings(url: str, before: dict[str, object]) -> None:
+    if changes := changed_facts(before, await read_settings(url), "absent"):
+        raise LabError(
+            f"the lab was changed during the experiment ({'; '.join(changes)}), so the last run "
+            "is discarded: repeat the command, and leave the lab as it is meanwhile"
+        )
 
 
 @dataclass(kw_only=True)

@@ -1,5 +1,6 @@
 """Which experiment may continue the runs in a folder."""
 
+import asyncio
 import json
 import shutil
 from pathlib import Path
@@ -9,10 +10,12 @@ import pytest
 from lab.bench.experiment.comparison import compare
 from lab.bench.experiment.design import BUILTIN, load_experiment
 from lab.bench.experiment.identity import as_begun, start_entry
-from lab.bench.experiment.labs import OWN_LAB
+from lab.bench.experiment.labs import OWN_LAB, LabChoice
 from lab.bench.experiment.runner import run_experiment
+from lab.bench.experiment.running_lab import SETTINGS, read_settings, require_same_settings
 from lab.bench.experiment.saved import read_saved
-from lab.common.errors import TopologyError
+from lab.common.errors import LabError, TopologyError
+from tests.cli.fake_api import FakeApi, serving
 
 FINGERPRINTS_OF_F40A36FA = {
     "compression": "7cfe1f905892dbb413c413d28de02046075ac5b89457c504873a74751921fb52",
@@ -41,6 +44,12 @@ def test_users_file_that_has_changed_in_the_same_way_is_refused(tmp_path):
         as_begun(experiment, FINGERPRINTS_OF_F40A36FA["compression"], tmp_path, predict=False)
 
 
+@pytest.fixture
+def api():
+    with serving(FakeApi()) as fake:
+        yield fake
+
+
 def with_trace(folder, last_page, repeats=1):
     intervals = [[0.1, f"1-{last_page}"]]
     trace = {"kind": "hvlab-trace", "format": 1, "memory_bytes": "8MiB", "intervals": intervals}
@@ -51,8 +60,8 @@ def with_trace(folder, last_page, repeats=1):
     return load_experiment(folder / "e.yaml")
 
 
-def save_one_run(experiment, folder, **changes):
-    start = start_entry(experiment, predict=False, lab=OWN_LAB) | changes
+def save_one_run(experiment, folder, lab=OWN_LAB, **changes):
+    start = start_entry(experiment, predict=False, lab=lab) | changes
     run = {"case": "default", "repeat": 1, "outcome": "failed", "reason": "the stored run"}
     folder.mkdir()
     (folder / "runs.jsonl").write_text(f"{json.dumps(start)}\n{json.dumps(run)}\n")
@@ -96,6 +105,28 @@ def test_finished_runs_of_other_conditions_are_refused_and_kept(key, value, tmp_
         run_experiment(experiment, output, print)
 
     assert (output / "runs.jsonl").read_text() == before
+
+
+def test_finished_runs_in_a_running_lab_are_not_reused(tmp_path, api):
+    experiment = with_trace(tmp_path, 10)
+    lab = LabChoice(api=api.url)
+    output = save_one_run(experiment, tmp_path / "out", lab)
+
+    with pytest.raises(TopologyError, match=r"running lab.*--output"):
+        run_experiment(experiment, output, print, lab=lab)
+
+
+def test_change_of_a_running_lab_between_two_runs_is_refused(api):
+    rate = {"name": "MigrationRate", "writable": True}
+    rates = ((200, [rate | {"value": value}]) for value in (0, 0, 10))
+    api.respond("GET /cluster/properties", *rates)
+    for route in SETTINGS:
+        api.respond(f"GET {route}", (200, []))
+    before = asyncio.run(read_settings(api.url))
+    asyncio.run(require_same_settings(api.url, before))
+
+    with pytest.raises(LabError, match="MigrationRate: 0 -> 10"):
+        asyncio.run(require_same_settings(api.url, before))
 
 
 @pytest.mark.live
