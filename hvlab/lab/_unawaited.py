@@ -1,11 +1,12 @@
-"""Finds the calls of a lab and of its handles that were made but never awaited."""
+"""Finds the calls of a lab and of its handles that were never awaited, or have failed unnoticed."""
 
+import asyncio
+import contextlib
 import functools
 import inspect
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Coroutine
 from dataclasses import dataclass
-from types import FrameType
 from typing import Any, TypeVar
 
 from hvlab.errors import Inconclusive, is_expected
@@ -37,17 +38,37 @@ def _position(result: Any) -> int | None:
 class _WatchedMethod(functools.partial[Any]):
     """A bound method that reports its calls. As a partial, `inspect` still sees it as async."""
 
-    on_call: Callable[[str, Any, FrameType], None]
+    calls: "UnawaitedCalls"
 
     def __call__(self, /, *args: Any, **kwargs: Any) -> Any:
-        result = super().__call__(*args, **kwargs)
-        self.on_call(self.func.__name__, result, sys._getframe(1))
+        caller = sys._getframe(1)
+        call = f"{caller.f_code.co_filename}:{caller.f_lineno}: {self.func.__name__}()"
+        start = functools.partial(super().__call__, *args, **kwargs)
+        if inspect.iscoroutinefunction(self.func):
+            result: Any = self._run(call, start)
+            result.__qualname__ = self.func.__qualname__
+        else:
+            self.calls.note_task(call)
+            result = start()
+        self.calls.add(call, result)
         return result
+
+    async def _run(self, call: str, start: Callable[[], Coroutine[Any, Any, T]]) -> T:
+        self.calls.note_task(call)
+        return await start()
+
+
+def _has_unread_failure(task: "asyncio.Task[Any]") -> bool:
+    """asyncio has no public way to tell this. It only logs the failure when the task is freed."""
+    return task.done() and task._log_traceback
 
 
 class UnawaitedCalls:
     def __init__(self) -> None:
         self._calls: list[_Call] = []
+        self._tasks: dict[asyncio.Task[Any], str] = {}
+        """The tasks in which calls have run, each with its latest call."""
+
         self.count = 0
         """All calls so far, awaited or not."""
 
@@ -58,30 +79,47 @@ class UnawaitedCalls:
             if not name.startswith("_") and (is_block or inspect.iscoroutinefunction(function)):
                 method = _WatchedMethod(function, owner)
                 functools.update_wrapper(method, getattr(owner, name))
-                method.on_call = self._add
+                method.calls = self
                 setattr(owner, name, method)
         return owner
 
-    def _add(self, name: str, result: Any, caller: FrameType) -> None:
+    def add(self, call: str, result: Any) -> None:
         self.count += 1
         missing = "awaited" if inspect.iscoroutine(result) else "entered with `async with`"
-        place = f"{caller.f_code.co_filename}:{caller.f_lineno}"
-        self._calls = [call for call in self._calls if not call.has_started]
-        self._calls.append(
-            _Call(result, _position(result), f"{place}: {name}() was never {missing}")
-        )
+        self._calls = [each for each in self._calls if not each.has_started]
+        self._calls.append(_Call(result, _position(result), f"{call} was never {missing}"))
+
+    def note_task(self, call: str) -> None:
+        """Remember the task that runs a call, until it has ended well or its failure is read."""
+        for task in list(self._tasks):
+            if task.done() and not _has_unread_failure(task):
+                self._tasks.pop(task, None)
+        with contextlib.suppress(RuntimeError):  # no event loop runs
+            if current := asyncio.current_task():
+                self._tasks[current] = call
 
     def conclude(self) -> None:
-        """Raise `Inconclusive` if a call has not started. Each is reported once."""
+        """Raise `Inconclusive` if a call has not started, or has failed without anybody noticing.
+
+        Each is reported once.
+        """
         unstarted = [call for call in self._calls if not call.has_started]
-        self.forget()
+        self._calls = []
         for call in unstarted:
             if inspect.iscoroutine(call.result):
                 call.result.close()  # or Python would warn about it during a later test
-        if unstarted:
-            problems = dict.fromkeys(call.problem for call in unstarted)
-            advice = "Such a call does nothing: await it, in an `async def` test."
-            raise Inconclusive("\n".join([*problems, advice]), "inconclusive")
+        lines = list(dict.fromkeys(call.problem for call in unstarted))
+        if lines:
+            lines.append("Such a call does nothing: await it, in an `async def` test.")
+        if failures := self._take_failures():
+            lines += [*failures, "Nobody has read that failure: await the task."]
+        if lines:
+            raise Inconclusive("\n".join(lines), "inconclusive")
+
+    def _take_failures(self) -> list[str]:
+        failed = [(task, call) for task, call in self._tasks.items() if _has_unread_failure(task)]
+        return [f"{call} ran in a task that failed: {task.exception()!r}" for task, call in failed]
 
     def forget(self) -> None:
         self._calls = []
+        self._tasks = {}

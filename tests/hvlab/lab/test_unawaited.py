@@ -1,6 +1,7 @@
 """A call of a lab or of a handle that is never awaited is reported with its place."""
 
 import asyncio
+import contextlib
 import inspect
 
 import pytest
@@ -33,6 +34,39 @@ async def test_only_the_call_that_never_started_is_reported():
 
     with pytest.raises(Inconclusive, match="heal"):
         calls.conclude()
+
+
+async def in_a_call(lab):
+    await lab.powershell("code", "an argument, which code cannot have")
+
+
+async def in_a_block(lab):
+    async with lab.clients("sql01", no_such_option=1):
+        pass
+
+
+async def after_a_call(lab):
+    with contextlib.suppress(ValueError):
+        await in_a_call(lab)
+    raise AssertionError
+
+
+@pytest.mark.parametrize(
+    "start", [lambda lab: lab.powershell("code", "argument"), in_a_call, in_a_block, after_a_call]
+)
+@pytest.mark.parametrize("is_read", [False, True])
+async def test_failure_in_a_task_is_reported_once_unless_it_was_read(start, is_read):
+    lab = Lab()
+    task = asyncio.create_task(start(lab))
+    await asyncio.wait([task])
+
+    if is_read:
+        assert task.exception()
+    else:
+        with pytest.raises(Inconclusive, match=r"test_unawaited.py:\d+: \w+\(\) ran in a task"):
+            lifetime_of(lab).judge_test()
+
+    assert lifetime_of(lab).judge_test()
 
 
 def test_watched_method_still_looks_like_an_async_method():
