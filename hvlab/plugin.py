@@ -117,7 +117,7 @@ def pytest_runtest_teardown(item: pytest.Item) -> None:
 
 @hook_wrapper
 def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
-    """Fail a test that passed despite a violation, an unfired fault or a call never awaited."""
+    """Fail a test that passed despite a violation, a gap, an unfired fault or a lost call."""
     item.stash[IS_RUNNING] = True
     try:
         yield

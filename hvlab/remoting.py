@@ -78,6 +78,8 @@ class ScriptFailed(LabError):
         self.result = result
         for gap in result.gaps:
             self.add_note(str(gap))
+        if names := list(dict.fromkeys(gap.name for gap in result.gaps if not gap.accepted)):
+            self.add_note(f"To allow those gaps, pass accept_gaps={names!r} to Lab or the marker.")
 
 
 def script_result(answer: Mapping[str, Any], exit_code: int, transcript: str = "") -> ScriptResult:

@@ -37,6 +37,15 @@ def shell(
             "--node", metavar="NODE", help="Run as if on this node. Default: the first running one."
         ),
     ] = None,
+    accepted_gaps: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--accept-gap",
+            metavar="GAP",
+            help="Let the script succeed although it meets this difference from Windows. The "
+            "shell prints the name. Repeatable.",
+        ),
+    ] = None,
     check: Annotated[
         str | None,
         typer.Option(
@@ -61,10 +70,10 @@ def shell(
     machine. If there is no pwsh, the first call installs one into your cache folder.
     """
     if check is not None:
-        if words or module_path or (command, file, node) != (None, None, None):
+        if words or module_path or accepted_gaps or (command, file, node) != (None, None, None):
             raise UsageError(
-                "--check only reads one script: omit -Command, -File, --node, --module-path and "
-                "further arguments"
+                "--check only reads one script: omit -Command, -File, --node, --accept-gap, "
+                "--module-path and further arguments"
             )
         file = check
 
@@ -88,7 +97,9 @@ def shell(
         typer.echo(json.dumps({"module_path": str(MODULES)}) if as_json else MODULES)
         return
 
-    options = ShellOptions(command, file, words or (), node, only_check=check is not None)
+    options = ShellOptions(
+        command, file, words or (), node, accepted_gaps or (), only_check=check is not None
+    )
     get_runner(ctx).run_shell(CommonOptions(as_json, lab, api), options)
 
 

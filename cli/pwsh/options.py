@@ -16,6 +16,7 @@ class ShellOptions:
     file: str | None = None
     arguments: Sequence[str] = ()
     node: str | None = None
+    accepted_gaps: Sequence[str] = ()
     only_check: bool = False
     """Read `file` for gaps, and do not run it."""
 

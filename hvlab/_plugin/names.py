@@ -2,7 +2,8 @@
 
 MARKER = (
     "hvlab(nodes=3, topology=..., personality=..., strict=False, fabric=..., relay=False, "
-    "winrm=False, check=False, compare_memory=True): configure the `lab` and `cluster` fixtures"
+    "winrm=False, check=False, compare_memory=True, accept_gaps=()): configure the `lab` and "
+    "`cluster` fixtures"
 )
 GAP = "hvlab gap"
 UNCHECKED = "hvlab not checked"

@@ -11,7 +11,7 @@ from protocol.client.errors import (
     ServerError,
     Unreachable,
 )
-from protocol.client.gaps import Gap
+from protocol.client.gaps import ACCEPTED_FILE, Gap, join_names
 from protocol.client.io.api_client import RETRY_TIMEOUT_S, ApiClient
 from protocol.client.io.batch import (
     BATCH,
@@ -43,6 +43,7 @@ from protocol.vm_switch import CLIENT_NAME_SERVER, host_label
 
 __all__ = [
     "ACCELERATOR_VARIABLE",
+    "ACCEPTED_FILE",
     "BATCH",
     "CLIENT_NAME_SERVER",
     "ERRORS",
@@ -79,6 +80,7 @@ __all__ = [
     "find_site",
     "host_label",
     "in_thread",
+    "join_names",
     "kill_group",
     "pack_files",
     "private_network",

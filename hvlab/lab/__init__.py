@@ -9,7 +9,7 @@ import asyncio
 import contextlib
 import os
 import tempfile
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 from types import TracebackType
 from typing import Any, Self
@@ -51,11 +51,19 @@ class Lab(LabVms, LabFaults, LabGuests, LabScripts):
     With `check`, the invariant checker watches the lab. Leaving the context then raises `Violated`
     if, for example, a VM ran twice, an acknowledged write was lost, or a migration changed a
     guest's memory. `compare_memory=False` leaves out the last, and its cost in processor time.
+
+    Leaving the context raises `Inconclusive` if a script has met a gap between hvlab and Windows
+    whose name is not among `accept_gaps`.
     """
 
     @classmethod
     def connect(
-        cls, api: str | None = None, *, check: bool = False, compare_memory: bool = True
+        cls,
+        api: str | None = None,
+        *,
+        check: bool = False,
+        compare_memory: bool = True,
+        accept_gaps: Iterable[str] = (),
     ) -> Self:
         """Use a cluster that is already running, such as one across machines, and leave it running.
 
@@ -68,7 +76,7 @@ class Lab(LabVms, LabFaults, LabGuests, LabScripts):
             await lab.migrate("sql01")
         ```
         """
-        lab = cls(check=check, compare_memory=compare_memory)
+        lab = cls(check=check, compare_memory=compare_memory, accept_gaps=accept_gaps)
         lab._connection.url = api or os.environ.get("HVLAB_API", "")
         lab._connection.is_external = True
         if not lab.api:
@@ -133,6 +141,8 @@ class Lab(LabVms, LabFaults, LabGuests, LabScripts):
         if LabClients.name_of_this_process:
             site = self._connection.find_site()
             self._lifetime.clients.add_this_process(site, self.api)
+        if self._connection.has_folder:
+            self._lifetime.gaps.follow(self.logs)
         self._lifetime.check.begin()
         OPEN.append(self._lifetime)
 

@@ -2,7 +2,7 @@
 
 import contextlib
 import os
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Any
 from urllib.parse import quote
@@ -13,6 +13,7 @@ from hvlab.io.api import Api
 from hvlab.io.guest_ports import PortForwards
 from hvlab.lab._check import Check
 from hvlab.lab._connection import Argument, Connection, Option, as_flags
+from hvlab.lab._gaps import Gaps
 from hvlab.lab._lifetime import Lifetime
 from hvlab.remoting import WinrmEndpoint
 
@@ -42,6 +43,7 @@ class LabBase:
         winrm: bool = False,
         check: bool = False,
         compare_memory: bool = True,
+        accept_gaps: Iterable[str] = (),
         _command: Command | None = None,
     ) -> None:
         if nodes is not None and topology is not None:
@@ -59,6 +61,7 @@ class LabBase:
         self._lifetime = Lifetime(
             self._connection,
             Check(self._connection, is_wanted=check, compares_memory=compare_memory),
+            Gaps(accept_gaps),
             is_of_plugin=_command is not None,
         )
         self._lifetime.calls.watch(self)

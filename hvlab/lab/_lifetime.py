@@ -28,6 +28,7 @@ from hvlab.lab._baseline import (
 )
 from hvlab.lab._check import Check
 from hvlab.lab._connection import Connection
+from hvlab.lab._gaps import Gaps, inconclusive
 from hvlab.lab._unawaited import UnawaitedCalls
 from hvlab.named_clients import LabClients
 
@@ -46,9 +47,12 @@ OPEN: list["Lifetime"] = []
 class Lifetime:
     """All methods that are not async block."""
 
-    def __init__(self, connection: Connection, check: Check, *, is_of_plugin: bool) -> None:
+    def __init__(
+        self, connection: Connection, check: Check, gaps: Gaps, *, is_of_plugin: bool
+    ) -> None:
         self.connection = connection
         self.check = check
+        self.gaps = gaps
         self.is_of_plugin = is_of_plugin
         """The fixture `lab` or `cluster` has started it, and prepares it for each test."""
 
@@ -176,6 +180,7 @@ class Lifetime:
 
     def _judge(self, *, needs_evidence: bool, keeps_shared: bool) -> bool:
         loss = self._take_loss()
+        gaps = self.gaps.take()
         self.calls.conclude()
         self.check.conclude(needs_evidence=needs_evidence)
         is_healed = self.faults.conclude(
@@ -183,12 +188,15 @@ class Lifetime:
         )
         if loss:
             raise Inconclusive(loss)
+        if gaps:
+            raise inconclusive(gaps)
         return is_healed
 
     def end_failed_check(self) -> tuple[Sequence[str], Sequence[str]]:
         """Return the violations and the missed time bounds of a test that has not passed."""
         self._has_judged_a_test = True
         self._take_loss()  # or the next test of a shared lab would be blamed
+        self.gaps.take()
         return self.check.stop()
 
     def add_violations(self, error: Exception) -> None:

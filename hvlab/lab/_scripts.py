@@ -44,8 +44,11 @@ class LabScripts(LabBase):
             source = ["--command", script]
         transcript = bytearray()
         self._lifetime.transcripts.append((source[1], transcript))
-        words = [*self._connection.selector, *as_flags({"node": node}), *source]
+        gaps = self._lifetime.gaps
+        accepted = [f"--accept-gap={name}" for name in gaps.accepted]
+        words = [*self._connection.selector, *accepted, *as_flags({"node": node}), *source]
         result = await run_shell(words, within_s, transcript)
+        gaps.add(result.gaps)
         if check and (result.errors or result.exit_code):
             raise ScriptFailed(result)
         return result

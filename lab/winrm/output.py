@@ -3,6 +3,8 @@
 from collections import deque
 from dataclasses import dataclass
 
+from lab.winrm.faults import WsmanFault
+
 CHUNK_OVERHEAD_BYTES = 100
 """At least the size of the tags around a chunk in a response."""
 
@@ -29,6 +31,8 @@ class Output:
         self._chunks = deque[tuple[str, bytes]]()
         self.buffered_bytes = 0
         self.exit_code: int | None = None
+        self.fault: WsmanFault | None = None
+        """What the client gets in place of the command's end."""
 
     @property
     def is_ready(self) -> bool:

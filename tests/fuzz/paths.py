@@ -36,9 +36,11 @@ function global:Resolve-Each($json) {
     foreach ($case in ConvertFrom-Json $json) {
         Push-Location -LiteralPath $case.location
         $read = try {
-            $text = Get-Content -LiteralPath $case.path -Raw -ErrorAction Stop 3>$null
-            if ($text.StartsWith('A placeholder')) { 'disk' } else { $text }
-        } catch { if ("$_" -match 'is both') { 'both' } else { 'nothing' } }
+            Get-Content -LiteralPath $case.path -Raw -ErrorAction Stop 3>$null
+        } catch {
+            if ("$_" -match 'is both') { 'both' }
+            elseif ("$_" -match 'a script cannot read') { 'disk' } else { 'nothing' }
+        }
         Pop-Location
         $target = try {
             $found = [Hvlab.Windows.PathTarget]::OnNode([Hvlab.Api]::Lab, 'node1', $case.on_c)

@@ -245,6 +245,11 @@ static class Internals
     /// <summary>The cmdlet or script that this thread is running, or null.</summary>
     public static object RunningCommand() => Running("CurrentCommandProcessor") is { } processor ? Get(processor, "Command") : null;
 
+    /// <summary>The pipeline that this thread's runspace is running, or null.</summary>
+    public static object RunningPipeline() => Runspace.DefaultRunspace is { } runspace
+        ? typeof(Runspace).GetMethod("GetCurrentlyRunningPipeline", BindingFlags.Instance | BindingFlags.NonPublic).Invoke(runspace, null)
+        : null;
+
     /// <summary>The module whose script this thread is running, or null.</summary>
     public static PSModuleInfo RunningModule() => Running("EngineSessionState") is { } session ? (PSModuleInfo)Get(session, "Module") : null;
 

@@ -14,14 +14,14 @@ from cli.errors import CliError, UsageError
 from cli.io.client import Client
 from cli.io.event_loop import run
 from cli.io.http import Http
-from cli.io.session import FILE_BYTES_MAX
 from cli.pwsh.io.launch import Launch, prepare
+from cli.pwsh.io.script_file import read_script
 from cli.pwsh.io.shell import Request, run_prompt, run_request
 from cli.pwsh.options import ShellOptions, default_node, named_node
 from cli.session import Data
+from protocol.client.gaps import ACCEPT_VARIABLE, join_names
 from protocol.error_codes import ErrorCode
 from protocol.io import timeouts
-from protocol.io.text_file import read_text_file
 from protocol.tokens import TOKEN_VARIABLE
 from protocol.windows.personalities import Personality
 
@@ -75,6 +75,9 @@ def run_shell(
             launch.env["HVLAB_COORDINATORS"] = url
         if nodes.installations:  # by the script's end, the lab may no longer answer
             launch.env["HVLAB_STRICT"] = "1" if nodes.installations[0].get("strict") else "0"
+        if options.accepted_gaps:
+            inherited = launch.env.get(ACCEPT_VARIABLE, "")
+            launch.env[ACCEPT_VARIABLE] = f"{inherited};{join_names(options.accepted_gaps)}"
         if is_prompt:
             return run_prompt(launch)
         return run_request(launch, request, out.file, stderr.file)
@@ -106,7 +109,7 @@ def _journal_folder(lab_folder: Path | None) -> Iterator[Path]:
 def _request(options: ShellOptions, as_json: bool) -> Request:
     if options.file is not None:
         try:
-            text = read_text_file(Path(options.file), FILE_BYTES_MAX)
+            text = read_script(Path(options.file))
         except OSError as exc:
             raise UsageError(f"cannot read {options.file}: {exc.strerror}") from exc
         path = os.path.abspath(options.file)  # noqa: PTH100 - as pwsh, keep symbolic links

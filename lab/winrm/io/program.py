@@ -128,7 +128,9 @@ def _host(lab: LabRecord, node: str, pwsh: Path, *, is_strict: bool) -> Host:
         "HVLAB_STRICT": "1" if is_strict else "0",
         ALLOW_VARIABLE: os.environ.get(ALLOW_VARIABLE, ""),  # so that no client can set it
     }
-    return Host(tuple(launch.argv()), environment, Path(programs), home, pending)
+    return Host(
+        tuple(launch.argv()), environment, Path(programs), home, pending, lab.state_dir / "logs"
+    )
 
 
 def _write_refusing_programs(folder: Path) -> Path:

@@ -115,6 +115,9 @@ class Service:
         # disconnected before then finds all of it in its next Receive.
         output = await shell.wait_for_output(request.command_id)
         await self._node.until_reachable()
+        if output.fault is not None:
+            shell.mark_delivered(request.command_id)
+            raise WsmanFault(output.fault.kind, str(output.fault))
         batch = output.take(bytes_max - responses.RECEIVE_OVERHEAD_BYTES)
         if batch.exit_code is not None:
             shell.mark_delivered(request.command_id)

@@ -27,6 +27,8 @@ from lab.winrm.faults import FaultKind, WsmanFault
 from lab.winrm.output import Output
 from lab.winrm.psrp import POOL, Packet
 from lab.winrm.requests import Command, Create, Input, decode_base64
+from protocol.client.gaps import ACCEPT_VARIABLE, Gap, join_names
+from protocol.client.io.journal import SCRIPT_CLOCK, JournalReader
 from protocol.io.kernel import pidfd_open
 
 BUFFERED_BYTES_MAX = 8 * 2**20
@@ -39,6 +41,9 @@ READ_BYTES = 64 * 1024
 LINE_BYTES_MAX = 2**20
 PROCESSES_MAX = 25
 """Per shell: Windows' default MaxProcessesPerShell."""
+
+COMMAND_VARIABLE = "HVLAB_WINRM_COMMAND"
+"""Marks the gaps of a process and its children in the journal."""
 
 log = logging.getLogger(__name__)
 
@@ -55,6 +60,9 @@ class Host:
     home: Path
     pending: Path
     """The folder with a file for each command whose client has not received its end."""
+
+    logs: Path | None = None
+    """The folder of the journal."""
 
     def for_logon(self, *, is_delegated: bool) -> "Host":
         """Return a copy whose sessions know whether they can make a second hop (SecondHop.cs)."""
@@ -115,6 +123,10 @@ class Shell(abc.ABC):
         self._changed = asyncio.Event()
         self._waiting_requests = 0
         self._failure: WsmanFault | None = None
+        self._tag = uuid.uuid4().hex
+        self._journal = JournalReader(host.logs, "gaps") if host.logs else None
+        self._gaps: dict[str, list[Gap]] = {}
+        """The open gaps by the key of their process, until a command has ended with them."""
 
     @abc.abstractmethod
     async def open(self) -> None: ...
@@ -171,6 +183,31 @@ class Shell(abc.ABC):
             self.mark_delivered(command_id)
         self.notify()
 
+    def _end(self, key: str, output: Output, exit_code: int) -> None:
+        """End a command of process `key`. After a gap that is not accepted, it must not succeed.
+
+        That takes a fault, because Ansible ignores a module's exit code, and a pipeline has none.
+        """
+        output.exit_code = exit_code
+        # A rehearsal judges the gaps itself, and must see what the program does after them.
+        if (
+            self._journal is None
+            or self._host.logs is None
+            or (self._host.logs / SCRIPT_CLOCK).exists()
+        ):
+            return
+        for entry in self._journal.read():
+            tag, _, own_key = (entry.get("command") or "").partition(" ")
+            if tag == self._tag and not entry.get("accepted"):
+                self._gaps.setdefault(own_key, []).append(Gap.from_json(entry))
+        if (gaps := self._gaps.pop(key, None)) and exit_code == 0:
+            output.fault = WsmanFault(
+                FaultKind.PROCESS_FAILED,
+                "the command has run, but is inconclusive, because it met a gap between hvlab and "
+                f"Windows: {' '.join(dict.fromkeys(map(str, gaps)))} Change it, or set its "
+                f"variable {ACCEPT_VARIABLE} to '{join_names(gap.name for gap in gaps)}'",
+            )
+
     def _output(self, command_id: str) -> Output:
         if command_id not in self._outputs:
             self.check_usable()
@@ -214,7 +251,7 @@ class Shell(abc.ABC):
                 stdin=asyncio.subprocess.PIPE,
                 stdout=asyncio.subprocess.PIPE,
                 stderr=asyncio.subprocess.PIPE,
-                env=self._environment,
+                env={**self._environment, COMMAND_VARIABLE: f"{self._tag} {key}"},
                 cwd=self._host.home,
                 process_group=0,  # not a session: the lab finds the node's processes by that
                 limit=LINE_BYTES_MAX,
@@ -292,7 +329,7 @@ class WinrsShell(Shell):
                     await self._changed.wait()
 
         await asyncio.gather(read("stdout", child.stdout), read("stderr", child.stderr))
-        output.exit_code = await child.wait()
+        self._end(command_id, output, await child.wait())
         self._children.pop(command_id, None)
 
 
@@ -398,7 +435,7 @@ class PsrpShell(Shell):
         output.add("stdout", packet.data)
         if command_id in self._running and self._running[command_id].is_in(packet.data):
             del self._running[command_id]
-            output.exit_code = 0
+            self._end(POOL, output, 0)
             self._run(self._write(Packet("Close", command_id)))
 
     async def _log_errors(self, child: Child) -> None:

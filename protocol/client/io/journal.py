@@ -6,6 +6,9 @@ import os
 from pathlib import Path
 from typing import Any
 
+SCRIPT_CLOCK = "script-clock"
+"""A file that the logs folder has only while a rehearsal runs a script."""
+
 
 class JournalReader:
     """Follows one stream of the journal, such as `gaps`, in a lab's logs folder."""

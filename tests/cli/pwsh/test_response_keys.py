@@ -34,8 +34,8 @@ OTHER_KEYS = {
     "a key of `remote_management`, which is a mapping": "PowerShell",
     "keys of the mappings of properties": "DefaultMoveType MoveTypeThreshold Priority",
     "the call log, the journal, and armed faults": (
-        "blocks caught_at checked_at error_code fault line missing_names pid run script "
-        "takes_effect took_s"
+        "accepted blocks caught_at checked_at error_code fault line missing_names pid run "
+        "script takes_effect took_s"
     ),
     "the JSON of hvlab's commands, or of `hvlab shell`": "apis exit_code started_at",
     "a rehearsal's stubs, and the outline of its script": "commands statement_lines",

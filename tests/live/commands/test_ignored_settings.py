@@ -11,7 +11,7 @@ PROJECT = """
 import asyncio
 import pytest
 
-pytestmark = pytest.mark.hvlab(nodes=1)
+pytestmark = pytest.mark.hvlab(nodes=1, accept_gaps=["Set-VMHost -FibreChannelWwnn"])
 SCRIPT = '''
     $WarningPreference = 'SilentlyContinue'
     1..3 | ForEach-Object { Set-VMHost -FibreChannelWwnn C003FF0000FFFF00 }

@@ -85,7 +85,15 @@ def collect(cli, name, *options, code=0):
     """Run the collector, and return its file and what that says, apart from the date."""
     script, file = (cli.topology.with_name(file_name) for file_name in ("collect.ps1", name))
     ended, output, _ = cli.run(
-        "shell", "--json", "-File", str(script), "--", "-Path", str(file), *options
+        "shell",
+        "--json",
+        "--accept-gap=Get-IscsiConnection",
+        "-File",
+        str(script),
+        "--",
+        "-Path",
+        str(file),
+        *options,
     )
     report = json.loads(output)
     assert (ended, bool(report["errors"] or report.get("warnings"))) == (code, bool(code)), report

@@ -15,7 +15,8 @@ from pypsrp.shell import Process, WinRS
 from winrm.exceptions import InvalidCredentialsError
 from winrm.exceptions import WSManFaultError as WinrmFault
 
-from hvlab import Refused, ScriptFailed
+from hvlab import Inconclusive, Refused, ScriptFailed
+from hvlab.lab import lifetime_of
 from lab.common.polling import until
 from lab.winrm import encryption
 from lab.winrm.faults import FaultKind
@@ -53,7 +54,9 @@ vms: {sql01: {memory: 4MiB, node: node1}, web01: {memory: 4MiB, node: node1}}
 def lab(tmp_path_factory):
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("HVLAB_ALLOW_PROGRAMS", "clip.exe")
-        with winrm_lab(tmp_path_factory.mktemp("winrm"), topology=TOPOLOGY) as lab:
+        with winrm_lab(
+            tmp_path_factory.mktemp("winrm"), topology=TOPOLOGY, accept_gaps=["sc.exe"]
+        ) as lab:
             yield lab
 
 
@@ -74,18 +77,33 @@ def post(endpoint, body, **options):
     return requests.post(endpoint.url, body, timeout=WAIT_TIMEOUT_S, **options)
 
 
-def test_silenced_gaps_reach_the_labs_journal(lab, node2):
+def test_command_with_a_silenced_gap_does_not_succeed_and_fails_the_test(lab, node2):
     journal = JournalReader(lab.logs, "gaps")
     journal.read()
+    script = "1\ntry { Get-Unheard } catch { }; 2"
 
     with pywinrm(node2) as session:
-        script = session.run_ps("1\ntry { Get-Unheard } catch { }; 2")
         program = session.run_cmd("unheard.exe")
+        accepted = session.run_ps(f"$env:HVLAB_ACCEPT_GAPS = 'Get-Unheard'; {script}")
+        with pytest.raises(WinrmFault, match="HVLAB_ACCEPT_GAPS to 'Get-Unheard'"):
+            session.run_ps(script)
 
-    assert (script.status_code, script.std_err, program.status_code) == (0, b"", 1)
+    assert program.status_code == 1
     assert b"unheard.exe" in program.std_err
+    assert (accepted.status_code, accepted.std_err) == (0, b"")
     gaps = [(gap["name"], gap["line"], gap["node"]) for gap in journal.read()]
-    assert gaps == [("Get-Unheard", 2, "node2"), ("unheard.exe", 1, "node2")]
+    assert gaps == [("unheard.exe", 1, "node2"), *[("Get-Unheard", 2, "node2")] * 2]
+    with pytest.raises(Inconclusive, match=r"accept_gaps=\['unheard.exe', 'Get-Unheard'\]"):
+        lifetime_of(lab).judge_test()
+
+
+def test_each_pipeline_with_a_gap_fails_and_leaves_the_pool_usable(lab, pool):
+    for _ in range(2):
+        with pytest.raises(WSManFaultError, match="Get-Unheard"):
+            invoke(pool, "try { Get-Unheard } catch { }")
+
+    assert invoke(pool, "1") == [1]
+    assert {gap.name for gap in lifetime_of(lab).gaps.take()} == {"Get-Unheard"}
 
 
 def test_program_of_a_real_windows_runs_only_if_the_lab_allows_it(lab, node2, tmp_path):
@@ -103,6 +121,7 @@ def test_program_of_a_real_windows_runs_only_if_the_lab_allows_it(lab, node2, tm
 
     assert windows.take_runs() == ["clip.exe"]
     assert [gap["name"] for gap in journal.read()] == ["sc.exe", str(program)]
+    assert [gap.name for gap in lifetime_of(lab).gaps.take()] == [str(program)]
 
 
 async def test_pywinrm_lists_nodes_and_migrates_a_vm(lab, node2):

@@ -27,7 +27,7 @@ sealed class DiskFiles : DriveFilter
         }
         CheckNotRunning(path, disk);
         if (writes) throw Unsupported($"{path} is a virtual disk, which only its VM can write to: copy another disk over it, or delete it.");
-        if (!Callers.AreCopying) Unmodelled.Lacks(path, $"{path} is read as a placeholder, without the disk's data. Export-VM gives the real file.");
+        if (!Callers.AreCopying) throw Unsupported($"{path} is a virtual disk, whose data a script cannot read here: Export-VM gives the real file.");
     }
 
     public override void CreateFolder(string path) => FileNames.Check(path);

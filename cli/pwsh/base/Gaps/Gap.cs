@@ -11,6 +11,9 @@ sealed record Gap(GapKind Kind, string Name, string Message, ScriptPlace Place =
     /// <summary>The command or module that a rehearsal's stub file could define to close the gap, or null.</summary>
     public Rehearsal.Stub Stub { get; init; }
 
+    /// <summary>Whether the user has accepted it by name, so that it does not decide the result.</summary>
+    public bool IsAccepted { get; init; }
+
     /// <summary>Whether hvlab falls short, and not the script.</summary>
     public bool IsOurs => Kind is not (GapKind.NotOnWindows or GapKind.PowerShell7);
 
@@ -19,7 +22,7 @@ sealed record Gap(GapKind Kind, string Name, string Message, ScriptPlace Place =
         Name: entry.Str("name"),
         Message: entry.Str("message"),
         Place: new(entry.Str("script"), (int)entry.Long("line")),
-        Node: entry.Str("node"));
+        Node: entry.Str("node")) { IsAccepted = (bool?)entry["accepted"] == true };
 
     public JsonObject ToJson() => new()
     {
@@ -29,12 +32,13 @@ sealed record Gap(GapKind Kind, string Name, string Message, ScriptPlace Place =
         ["script"] = Place.Script,
         ["line"] = Place.Line,
         ["node"] = Node,
+        ["accepted"] = IsAccepted,
     };
 
     /// <summary>One line for a terminal. Names come from the script, so control characters are replaced.</summary>
     public override string ToString()
     {
-        var text = $"{(Place.Line > 0 ? $"{Place}: " : "")}{KindNames[(int)Kind]}: {Message}";
+        var text = $"{(Place.Line > 0 ? $"{Place}: " : "")}{KindNames[(int)Kind]}: {Message}{(IsAccepted ? " (accepted)" : "")}";
         return string.Concat(text.Select(character => char.IsControl(character) ? ' ' : character));
     }
 }

@@ -15,6 +15,7 @@ public static class Gaps
     static readonly List<Gap> unwritten = [];
 
     static long offset;
+    static object pipeline;
 
     /// <summary>Record a gap once for each line, by default the one that is running.</summary>
     public static void Record(GapKind kind, string name, string message, ScriptPlace place = null) => Record(new(kind, name, message, place));
@@ -29,15 +30,27 @@ public static class Gaps
             Place = gap.Place ?? ScriptPlace.Current,
             Node = Environment.GetEnvironmentVariable("HVLAB_NODE") ?? "",
         };
+        gap = gap with { IsAccepted = AcceptedGaps.Include(gap.Name) };
         lock (recorded)
         {
+            if (Environment.GetEnvironmentVariable("HVLAB_WINRM_COMMAND") != null) ForgetOtherPipelines();
             if (recorded.Contains(gap) || recorded.Count(other => other.Kind == gap.Kind) >= PerKindMax) return;
             // A provider that does not find a registry key asks for its parents too.
             if (recorded.Any(other => other.Place == gap.Place && other.Name.StartsWith(gap.Name + '\\', StringComparison.Ordinal))) return;
             recorded.Add(gap);
-            if (!Journal.Append(Stream, gap.ToJson(), gap.Place)) unwritten.Add(gap);
+            var entry = gap.ToJson();
+            entry["command"] = Environment.GetEnvironmentVariable("HVLAB_WINRM_COMMAND");
+            if (!Journal.Append(Stream, entry, gap.Place)) unwritten.Add(gap);
             gap.Stub?.Suggest();
         }
+    }
+
+    /// <summary>A runspace pool runs many commands in one process, and each must fail for its own gaps.</summary>
+    static void ForgetOtherPipelines()
+    {
+        var running = Internals.RunningPipeline();
+        if (running != pipeline) recorded.Clear();
+        pipeline = running;
     }
 
     /// <summary>Record that a property has only a default, if the script names it. Formatting and serializing read all properties.</summary>

@@ -127,7 +127,7 @@ sealed class ResultDifferences
     {
         var file = script.Extent.File!;
         if (Ascii.IsValid(script.Extent.Text) || UnmarkedUtf8(file) is not { } bytes) return null;
-        var text = CodePagesEncodingProvider.Instance.GetEncoding(1252)!.GetString(bytes);
+        var text = TextFile.CodePage.GetString(bytes);
         var (misread, problem) = Check.ScriptParser.Parse(text, file);
         if (problem == null && Shape(misread!).SequenceEqual(Shape(script))) return null;
         var gap = Differs("byte order mark",

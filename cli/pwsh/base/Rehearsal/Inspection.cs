@@ -16,9 +16,12 @@ static class Inspection
             .Concat(content.Modules.Select(name => new Stub("module", name)));
         var loaded = Follow(request);
         var files = loaded?.Scripts.Skip(1).Select(script => (JsonNode?)script.Extent.File) ?? [];
+        var texts = loaded?.Scripts.Skip(1).Select(script => (JsonNode?)ScriptPlace.WholeText(script.Extent)) ?? [];
         Shell.Report.Print(new JsonObject
         {
+            ["text"] = request.Text,
             ["files"] = new JsonArray([.. files]),
+            ["texts"] = new JsonArray([.. texts]),
             ["stubs"] = ToJson(stubs),
             ["commands"] = loaded == null ? [] : new JsonArray([.. ChangingCommands.In(loaded)]),
             ["uncalled"] = loaded == null ? [] : new JsonArray([.. UncalledFunctions(loaded.Scripts[0])]),

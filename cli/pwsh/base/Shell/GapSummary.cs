@@ -16,7 +16,11 @@ public static class GapSummary
     internal static string Text(List<Gap> gaps, bool isInconclusive)
     {
         var count = gaps.Count == 1 ? "1 gap" : $"{gaps.Count} gaps";
-        var verdict = isInconclusive ? ", and is inconclusive because the lab is strict" : "";
-        return $"hvlab: this run met {count} between hvlab and Windows{verdict}:\n  {string.Join("\n  ", gaps)}";
+        var verdict = isInconclusive ? ", and is inconclusive" : "";
+        var text = $"hvlab: this run met {count} between hvlab and Windows{verdict}:\n  {string.Join("\n  ", gaps)}";
+        if (!isInconclusive) return text;
+        var names = gaps.Where(gap => !gap.IsAccepted).Select(gap => AcceptedGaps.Key(gap.Name)).Distinct();
+        var options = names.Select(name => $"--accept-gap '{name.Replace("'", @"'\''")}'");
+        return $"{text}\nChange the script, or add: {string.Join(' ', options)}";
     }
 }

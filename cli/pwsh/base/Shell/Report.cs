@@ -97,8 +97,11 @@ sealed class Report(bool asJson)
     public int Finish(int scriptExitCode, bool printsExitCode = false)
     {
         var gaps = Gaps.Take();
+        var open = gaps.FindAll(gap => !gap.IsAccepted);
+        // A failure keeps its code, except that a strict lab does not blame the script for what hvlab lacks.
+        var isInDoubt = scriptExitCode == 0 ? open.Count > 0 : open.Exists(gap => gap.IsOurs) && Personality.IsStrict;
         // A rehearsal reads the gaps from the journal, and judges the script by its own exit code.
-        var isInconclusive = gaps.Exists(gap => gap.IsOurs) && !ScriptClock.IsShared && Personality.IsStrict;
+        var isInconclusive = isInDoubt && !ScriptClock.IsShared;
         var exitCode = isInconclusive ? HvlabException.ExitInconclusive : scriptExitCode;
         if (AsJson) PrintJson(gaps, printsExitCode ? exitCode : null);
         else if (gaps.Count > 0) Note(GapSummary.Text(gaps, isInconclusive), Yellow);

@@ -15,10 +15,14 @@ sealed record Request(string Mode, bool AsJson, string Text, string File, string
     {
         if (Environment.GetEnvironmentVariable(Variable) is not { } descriptor) return null;
         Environment.SetEnvironmentVariable(Variable, null);
-        using var reader = new StreamReader(new FileStream(new Microsoft.Win32.SafeHandles.SafeFileHandle(int.Parse(descriptor), true), FileAccess.Read));
+        using var file = new FileStream(new Microsoft.Win32.SafeHandles.SafeFileHandle(int.Parse(descriptor), true), FileAccess.Read);
+        var bytes = new byte[file.Length];
+        file.ReadExactly(bytes);
         // Fields end with NUL. The text comes last, because only it may contain one.
-        var fields = reader.ReadToEnd().Split('\0');
+        var fields = System.Text.Encoding.UTF8.GetString(bytes).Split('\0');
         var textAt = 4 + int.Parse(fields[3]);
-        return new(fields[0], fields[1] == "json", string.Join('\0', fields[textAt..]), fields[2] == "" ? null : fields[2], fields[4..textAt]);
+        var start = 0;
+        for (var field = 0; field < textAt; field++) start = Array.IndexOf(bytes, (byte)0, start) + 1;
+        return new(fields[0], fields[1] == "json", TextFile.Decode(bytes.AsSpan(start)), fields[2] == "" ? null : fields[2], fields[4..textAt]);
     }
 }

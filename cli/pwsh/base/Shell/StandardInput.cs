@@ -24,8 +24,8 @@ static class StandardInput
         }
         started = true;
         if (bytes.Count == 0) return null;
-        var line = utf16?.GetString(bytes.ToArray()) ?? TextFile.DecodeBytes(bytes.ToArray());
-        if (line.Contains('\0')) throw Unreadable("it is not UTF-8 text, nor UTF-16 or Windows-1252: save it as UTF-8");
+        var line = utf16?.GetString(bytes.ToArray()) ?? TextFile.Decode(bytes.ToArray());
+        if (line.Contains('\0')) throw Unreadable("it has zero bytes, but no byte order mark: save it as UTF-8");
         return line.TrimStart('\uFEFF').TrimEnd('\r', '\n');
     }
 

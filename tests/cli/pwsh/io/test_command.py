@@ -97,7 +97,7 @@ def test_bad_arguments_are_refused(lab, args, code, names):
 
 
 def test_file_keeps_its_path_parameters_and_line_numbers_in_any_encoding(lab, tmp_path):
-    encodings = ("utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "cp1252")
+    encodings = ("utf-8-sig", "utf-16", "utf-8", "cp1252")
     for encoding in encodings:
         (tmp_path / f"{encoding}.ps1").write_text("Write-Output –InputObject “Größe”", encoding)
     script = tmp_path / "it's main.ps1"
@@ -116,6 +116,24 @@ def test_file_keeps_its_path_parameters_and_line_numbers_in_any_encoding(lab, tm
     expected = ["$(1); 'x", 5, True, False, str(script), "é", *["Größe"] * len(encodings), 4]
     assert result.data["output"] == expected
     assert result.code == EXIT_FAILED
+
+
+def test_file_that_is_not_utf_8_is_in_the_code_page_as_a_whole(lab, tmp_path):
+    script = tmp_path / "main.ps1"
+    script.write_text("'Ã©', 'é'", "cp1252")  # the first string's bytes are also valid UTF-8
+
+    assert call(lab.url, "shell", "--json", "-File", str(script)).data["output"] == ["Ã©", "é"]
+
+
+@pytest.mark.parametrize("encoding", ["utf-16-le", "utf-16-be"])
+def test_utf_16_without_a_byte_order_mark_is_refused(lab, tmp_path, encoding):
+    script = tmp_path / "main.ps1"
+    script.write_text("'ran'", encoding)
+
+    result = call(lab.url, "shell", "-File", str(script))
+
+    assert result.code == EXIT_USAGE
+    assert "save it as UTF-8" in result.err
 
 
 def test_file_of_any_name_gets_unbound_arguments_and_exits_with_its_code(lab, tmp_path):

@@ -1,10 +1,13 @@
 """Each gap that a script meets is recorded with its line, however the script silences it."""
 
 import os
+import shlex
+from typing import get_args, get_type_hints
 
 import pytest
 
 from cli.errors import EXIT_INCONCLUSIVE, EXIT_OK
+from protocol.client.gaps import Gap, join_names
 from tests.cli.fake_api import FakeApi, serving
 from tests.cli.invocation import call
 from tests.support.cli.pwsh_gaps import describe_lab
@@ -85,7 +88,7 @@ def test_silenced_gap_is_recorded_once_for_each_line(ps, code, name):
 
     assert [(line, kind) for line, kind, _ in listed(result)] == [(2, "missing"), (3, "missing")]
     assert name in result.gaps[0]["name"]
-    assert (result.errors, result.warnings, result.exit_code) == ([], [], EXIT_OK)
+    assert (result.errors, result.warnings, result.exit_code) == ([], [], EXIT_INCONCLUSIVE)
 
 
 @pytest.mark.parametrize(
@@ -166,7 +169,7 @@ def test_gap_in_another_process_or_runspace_has_the_line_of_the_file(ps, tmp_pat
 def test_strict_lab_reports_powershell_7_unless_the_script_requires_it(strict, code, name):
     result = strict.run(code)
 
-    assert (listed(result), result.exit_code) == ([(1, "powershell-7", name)], EXIT_OK)
+    assert (listed(result), result.exit_code) == ([(1, "powershell-7", name)], EXIT_INCONCLUSIVE)
     assert strict.run(f"#Requires -Version 7\n{code}").gaps == []
 
 
@@ -221,21 +224,24 @@ def test_clear_host_is_no_linux_program(api):
     assert "not-on-windows" not in result.err
 
 
-def test_parameter_that_only_hvlab_has_leaves_the_run_conclusive(strict):
+def test_parameter_that_only_hvlab_has_is_refused(strict):
     result = strict.run("try { Start-Service ClusSvc -ComputerName node2 } catch { 'refused' }; 1")
 
     assert listed(result) == [(1, "not-on-windows", "Start-Service -ComputerName")]
-    assert (result.output, result.exit_code) == (["refused", 1], EXIT_OK)
+    assert (result.output, result.exit_code) == (["refused", 1], EXIT_INCONCLUSIVE)
 
 
 def test_linux_program_is_not_on_windows(strict):
     result = strict.run("/bin/uname")
 
-    assert (listed(result), result.exit_code) == ([(1, "not-on-windows", "uname")], EXIT_OK)
+    assert (listed(result), result.exit_code) == (
+        [(1, "not-on-windows", "uname")],
+        EXIT_INCONCLUSIVE,
+    )
 
 
 @pytest.mark.parametrize(("is_strict", "code"), [(False, 7), (True, EXIT_INCONCLUSIVE)])
-def test_shell_ends_with_the_list_and_is_inconclusive_only_if_strict(
+def test_shell_ends_with_the_list_and_a_failure_is_inconclusive_only_if_strict(
     api, tmp_path, is_strict, code
 ):
     describe_lab(api, strict=is_strict)
@@ -245,7 +251,30 @@ def test_shell_ends_with_the_list_and_is_inconclusive_only_if_strict(
     result = call(api.url, "shell", "-File", str(script))
 
     assert (result.code, result.out) == (code, "done\n")
-    assert result.err.splitlines()[-1].startswith(f"  {script}:2: missing: ")
+    assert result.err.splitlines()[1].startswith(f"  {script}:2: missing: ")
+
+
+@pytest.mark.parametrize("kind", get_args(get_type_hints(Gap)["kind"]))
+def test_no_kind_of_gap_succeeds_until_it_is_accepted_by_name(ps, kind):
+    record = f"[Hvlab.Gaps]::Record('{kind.replace('-', '')}', 'Some; Name', 'A gap.', $null)"
+    accepting = "$env:HVLAB_ACCEPT_GAPS = '{}'; " + record + "; $env:HVLAB_ACCEPT_GAPS = ''"
+
+    assert ps.run(record).exit_code == EXIT_INCONCLUSIVE
+    assert ps.run(accepting.format("Some")).exit_code == EXIT_INCONCLUSIVE
+    assert ps.run(accepting.format(join_names(["other", "some; name"]))).exit_code == EXIT_OK
+
+
+def test_printed_option_accepts_the_gaps_also_of_a_child_process(api):
+    describe_lab(api, strict=False)
+    script = "try { Get-Unheard } catch { }; pwsh -Command '/bin/uname'"
+
+    refused = call(api.url, "shell", "-Command", script)
+    options = shlex.split(refused.err.rpartition("or add:")[2])
+    accepted = call(api.url, "shell", "--json", *options, "-Command", script)
+
+    assert refused.code == EXIT_INCONCLUSIVE
+    assert accepted.code == EXIT_OK
+    assert [gap["accepted"] for gap in accepted.data["gaps"]] == [True, True]
 
 
 def test_lenient_lab_allows_and_lists_a_second_hop_and_an_invalid_file_name(ps):

@@ -103,7 +103,9 @@ static class Paths
         if (path.StartsWith("C:", StringComparison.OrdinalIgnoreCase)) return PathTarget.RealPath(node, path);
         if (IsWindowsPath(path))
             throw new HvlabException("bad-path", $"{node} cannot reach {path}: the lab has no such drive or share", ErrorCategory.InvalidArgument, path);
-        return PathTarget.FollowLinks(session.Path.GetUnresolvedProviderPathFromPSPath(ParentFolders.Resolve(path)));
+        var own = PathTarget.FollowLinks(session.Path.GetUnresolvedProviderPathFromPSPath(ParentFolders.Resolve(path)));
+        // In a rehearsal, the node must use the script's private copy of this machine's files.
+        return Environment.GetEnvironmentVariable("HVLAB_PRIVATE_ROOT") + own;
     }
 
     static bool IsWindowsPath(string path) => Regex.IsMatch(path, @"^([A-Za-z]:|\\\\)");
