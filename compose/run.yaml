@@ -24,9 +24,10 @@ services:
     working_dir: /work
     network_mode: none
     # The entry point becomes the folder's owner, and thereby loses SETUID and SETGID. KILL lets
-    # the init process, which stays root, pass Ctrl-C on.
+    # the init process, which stays root, pass Ctrl-C on. A rehearsal makes its private copies of
+    # the files in a user namespace. Docker's profiles forbid that, and root needs SETFCAP for it.
     user: root
     init: true
     cap_drop: [ALL]
-    cap_add: [SETUID, SETGID, KILL]
-    security_opt: ["no-new-privileges:true"]
+    cap_add: [SETUID, SETGID, KILL, SETFCAP]
+    security_opt: ["no-new-privileges:true", "seccomp=unconfined", "apparmor=unconfined"]

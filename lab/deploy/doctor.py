@@ -115,7 +115,7 @@ def user_namespace_problem() -> str | None:
 
 
 def check_user_namespaces() -> Check:
-    cost = "--rootless does not work, and a rehearsal needs root or --online"
+    cost = "--rootless does not work, and a rehearsal needs root"
     return Check("user namespaces", user_namespace_problem(), cost, rootless.REMEDY)
 
 

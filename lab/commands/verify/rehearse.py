@@ -1,8 +1,10 @@
 """`hvlab rehearse`: find out what a maintenance script does when the cluster fails under it."""
 
+import contextlib
 import os
 import shlex
 import sys
+from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
@@ -105,7 +107,8 @@ def rehearse(
         typer.Option(
             "--accept",
             metavar="NAME=REASON",
-            help="Let a finding or a gap pass. The report prints its name. Repeatable.",
+            help="Let a finding, a gap or a case without a result pass. The report prints its "
+            "name. Repeatable.",
         ),
     ] = None,
     is_program: Annotated[
@@ -175,7 +178,7 @@ def rehearse(
     """Run a script on a healthy lab, and then on a new lab for each fault that fits it.
 
     Reports outages, lost data, false successes and hangs, each with its line and how to mend it.
-    The script runs many times, with your rights on this machine. Ctrl-C reports the cases so far.
+    Each run has a private copy of your files. Ctrl-C reports the cases so far.
 
     Exit codes: 0 no finding, 1 a finding, 4 inconclusive.
     """
@@ -244,15 +247,15 @@ def rehearse(
     for message in unused_keys(setup.topology):
         typer.echo(f"{setup.topology.name}: {message}", err=True)
     note = progress_printer(as_json)
-    if is_offline:
-        surroundings.check_offline()
+    surroundings.check_isolation(home(), is_offline=is_offline)
     labs.prepare_machine(setup.topology, note)  # it may download
-    if is_offline:  # before the stub files run for the first time
-        ctx.with_resource(surroundings.offline())
-    subject, stubs, outline = inspect(setup.subject, stub_files, setup.timeout_s)
+    junit = junit and ctx.with_resource(_kept_writable(junit))
+    html = html and ctx.with_resource(_kept_writable(html))
+    files = ctx.with_resource(surroundings.isolated(home(), inputs, is_offline=is_offline))
+    subject, stubs, outline = inspect(setup.subject, stub_files, files, setup.timeout_s)
     if function:
         outline = replace(outline, uncalled=())
-    setup = replace(setup, stub_files=stubs.files)
+    setup = replace(setup, stub_files=stubs.files, files=files)
     _warn(subject, stubs, is_offline=is_offline)
     results = Results(
         subject=subject,
@@ -362,13 +365,25 @@ def _check_not_overwritten(inputs: list[str], reports: list[Path | None]) -> Non
         taken.append(file.resolve())
 
 
+@contextlib.contextmanager
+def _kept_writable(report: Path) -> Iterator[Path]:
+    """Yield a path by which this process can write a report after it has isolated itself."""
+    if report.exists() and not report.is_file():  # such as /dev/stdout
+        yield report
+        return
+    report = report.resolve()
+    folder = os.open(report.parent, os.O_PATH)
+    try:
+        yield Path(f"/proc/self/fd/{folder}", report.name)
+    finally:
+        os.close(folder)
+
+
 def _warn(subject: "Subject", stubs: "Stubs", *, is_offline: bool) -> None:
     """Say what the runs can do to the world, also with --json."""
     from lab.windows.rehearsal.report import printable
     from lab.windows.rehearsal.surroundings import describe_outside_commands
 
-    warning = f"{subject.name} will run many times, with your rights on this machine."
-    typer.echo(printable(warning), err=True)
     if commands := printable(", ".join(describe_outside_commands(subject, stubs))):
         effect = "will find no network" if is_offline else "may reach outside the lab, each time"
         typer.echo(f"These {effect}: {commands}", err=True)

@@ -1,4 +1,4 @@
-"""Findings and gaps that the user has accepted with `--accept NAME=REASON`."""
+"""The findings, gaps and cases that the user has accepted with `--accept NAME=REASON`."""
 
 import re
 import shlex
@@ -9,6 +9,7 @@ from cli.errors import UsageError
 from protocol.client.gaps import Gap
 
 GAP = "gap"
+CASE = "case"
 EXAMPLE = "'outage@patch.ps1:2=the VMs are for tests'"
 
 
@@ -34,7 +35,7 @@ class Acceptances:
     @classmethod
     def parse(cls, texts: Sequence[str], codes: Iterable[str]) -> "Acceptances":
         """`codes` are those of the findings."""
-        kinds = [GAP, *codes]
+        kinds = [GAP, CASE, *codes]
         reasons = {}
         for text in texts:
             name, _, reason = map(str.strip, text.partition("="))

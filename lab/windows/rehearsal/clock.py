@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Self
 
 from lab.windows.rehearsal.pacing import Blocked, Wait
+from protocol.client.io.journal import SCRIPT_CLOCK
 
 FIELD_BYTES = 8
 
@@ -73,7 +74,7 @@ class Reading:
 @contextlib.contextmanager
 def shared_clock(journal: Path) -> Iterator["memoryview[float]"]:
     """Create the clock in a lab's journal folder, and yield its values, indexed by `Field`."""
-    with (journal / "script-clock").open("w+b") as file:
+    with (journal / SCRIPT_CLOCK).open("w+b") as file:
         file.truncate(len(Field) * FIELD_BYTES)
         with mmap.mmap(file.fileno(), 0) as memory, memoryview(memory).cast("d") as values:
             yield values

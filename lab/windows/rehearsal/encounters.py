@@ -10,6 +10,7 @@ from lab.windows.rehearsal.stubs import Stub, Stubs, draft_stub_file
 from protocol.client.gaps import Gap
 
 LISTED_MAX = 20
+FILE_LINES = 3
 
 
 @dataclass(kw_only=True)
@@ -19,17 +20,14 @@ class Encounters:
     gaps: dict[str, Gap] = field(default_factory=dict)
     """The first of each name, as `--accept` takes it."""
 
-    warnings: dict[str, Gap] = field(default_factory=dict)
     missing: list[Stub] = field(default_factory=list)
     requests: list[Request] = field(default_factory=list)
-    finding_names: set[str] = field(default_factory=set)
-    """Also of the findings that did not repeat."""
+    acceptable_names: set[str] = field(default_factory=set)
+    """Of the findings, also those that did not repeat, and of the cases without a result."""
 
     def add(self, run: Run) -> None:
         for gap in run.gaps:
             self.gaps.setdefault(gap_name(gap), gap)
-        for gap in run.warnings:
-            self.warnings.setdefault(gap.name, gap)
         self.missing = list(dict.fromkeys([*self.missing, *run.missing]))
         self.requests = list(dict.fromkeys([*self.requests, *run.requests]))
 
@@ -39,8 +37,6 @@ class Encounters:
             yield self._describe_requests()
         if stubs.files:
             yield f"Stubs: {', '.join(map(str, stubs.defined)) or 'their files define none'}."
-        for gap in self.warnings.values():
-            yield f"Warning: {gap}"
         for name, gap in self.gaps.items():
             if reason := acceptances.reason_for(name):
                 yield f"Accepted gap: {gap}\n  reason  {reason}"
@@ -53,7 +49,7 @@ class Encounters:
                 + textwrap.indent(draft, "  ")
             )
         if is_complete:
-            for name in acceptances.unused([*self.gaps, *self.finding_names]):
+            for name in acceptances.unused([*self.gaps, *self.acceptable_names]):
                 yield f"Unused acceptance: {name} matches no finding or gap. Remove or correct it."
 
     def _describe_requests(self) -> str:
@@ -63,6 +59,17 @@ class Encounters:
         if (rest := len(self.requests) - LISTED_MAX) > 0:
             lines.append(f"  and {rest} more")
         return "\n".join(lines)
+
+
+def describe_file_changes(clean: Run) -> Iterator[str]:
+    lines = []
+    for file in clean.files[:LISTED_MAX]:
+        lines.append(f"  {file.change} {file.path}")
+        lines += [f"    | {line}" for line in file.text.splitlines()[-FILE_LINES:]]
+    if (rest := len(clean.files) - LISTED_MAX) > 0:
+        lines.append(f"  and {rest} more")
+    if lines:
+        yield "\n".join(["Your files are unchanged. In its private copy, the clean run:", *lines])
 
 
 def describe_caught_errors(clean: Run) -> Iterator[str]:

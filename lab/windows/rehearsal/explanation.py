@@ -77,7 +77,8 @@ class Explanation:
             yield "mend", advice
         first_gaps: dict[str, Gap] = {}  # a script may meet one gap on dozens of lines
         for gap in self.evidence.run.gaps:
-            first_gaps.setdefault(gap.name, gap)
+            if gap.kind != "not-on-windows":
+                first_gaps.setdefault(gap.name, gap)
         for gap in first_gaps.values():
             yield "gap", f"this may depend on a gap of hvlab: {gap}"
         if others := self.other_cases:

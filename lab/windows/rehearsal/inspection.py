@@ -12,11 +12,12 @@ from cli.pwsh.io.shell import Request
 from lab.common.errors import LabError
 from lab.windows.rehearsal.outline import Command, Outline
 from lab.windows.rehearsal.stubs import Stub, Stubs
-from lab.windows.rehearsal.subject import Subject, load_script
+from lab.windows.rehearsal.subject import Subject
+from lab.windows.rehearsal.user_files import UserFiles
 
 
 def inspect(
-    subject: Subject, stub_files: Sequence[Subject], timeout_s: float
+    subject: Subject, stub_files: Sequence[Subject], files: UserFiles, timeout_s: float
 ) -> tuple[Subject, Stubs, Outline]:
     """Return the subject with the files that it loads, what the stubs define, and its outline.
 
@@ -27,19 +28,24 @@ def inspect(
         return subject, Stubs(), Outline()
     text = subject.text if subject.is_powershell else ""
     try:
-        answer = _ask(Request("inspect", True, text, subject.path, paths), timeout_s)
+        request = Request("inspect", True, text, subject.path, paths)
+        with files.private_copy() as copy:
+            answer = copy.call(lambda: _ask(request, timeout_s))
     except subprocess.TimeoutExpired:
         what = "loading the stub files" if paths else f"parsing {subject.name}"
         raise UsageError(f"{what} had not ended after {timeout_s:g} s (--timeout)") from None
     if "error" in answer:
         raise UsageError(f"a stub file fails at {answer['error']['message']}")
     stubs = Stubs(files=paths, defined=[Stub(**stub) for stub in answer["stubs"]])
-    loaded = [load_script(path, ()) for path in answer["files"]]
+    files_and_texts = zip(answer["files"], answer["texts"], strict=True)
+    loaded = [Subject(name=path, path=path, text=text) for path, text in files_and_texts]
     commands = [Command(**command) for command in answer["commands"]]
     outline = Outline(
         commands=[each for each in commands if not stubs.has(Stub("command", each.name))],
         uncalled=answer["uncalled"],
     )
+    if subject.is_powershell:
+        subject = replace(subject, text=answer["text"])  # decoded as in its runs
     return replace(subject, loaded=[*loaded, *stub_files]), stubs, outline
 
 

@@ -54,6 +54,7 @@ LABS_MAX = 8
 PROGRAM_BYTES, PWSH_BYTES = 60 * 2**20, 400 * 2**20
 API_TIMEOUT_S = 10.0
 GRACE = "QuorumGraceTime"
+HOMES = "rehearsals"
 
 
 def shortened(topology: Topology, *, is_patient: bool, slow_vm: str = "") -> Topology:
@@ -133,7 +134,7 @@ def private_homes(user_home: Home, count: int) -> Iterator[list[Home]]:
     If this process is killed, a watchdog ends what runs in them. The next rehearsal removes the
     files.
     """
-    folder = user_home.root / "rehearsals"
+    folder = user_home.root / HOMES
     for private in (user_home.root, folder):
         user_home.make_private_dir(private)
     with use_watchdog(), contextlib.ExitStack() as locks:

@@ -23,9 +23,7 @@ def plan_cases(clean: Run, *, every_call: bool = False) -> list[Case]:
     for cases in by_line.values():
         first, *later = cases.values()
         planned.append(first)
-        planned += (
-            later if every_call else [replace(last, is_last_pass=True) for last in later[-1:]]
-        )
+        planned += later if every_call else later[-1:]
     for kind in KINDS:
         planned += itertools.islice(kind.at_start(clean), None if every_call else 1)
     return sorted(planned, key=rank)
@@ -38,7 +36,5 @@ def plan_nights(first: Run, later: Run | None, *, every_call: bool) -> list[Case
         return cases
     by_name = {case.name: case for case in cases}
     for case in plan_cases(later, every_call=every_call):
-        by_name[case.name] = replace(
-            case, earlier_nights=later.earlier_nights, needs_history=case.name not in by_name
-        )
+        by_name[case.name] = replace(case, earlier_nights=later.earlier_nights)
     return sorted(by_name.values(), key=rank)

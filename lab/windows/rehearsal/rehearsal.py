@@ -8,8 +8,13 @@ from dataclasses import replace
 from cli.errors import Inconclusive
 from lab.common.errors import LabError
 from lab.process.home import Home
+from lab.windows.rehearsal.acceptances import CASE, option_to_accept
 from lab.windows.rehearsal.diagnosis import Diagnosis, diagnose, diagnose_open_error
-from lab.windows.rehearsal.encounters import Encounters, describe_caught_errors
+from lab.windows.rehearsal.encounters import (
+    Encounters,
+    describe_caught_errors,
+    describe_file_changes,
+)
 from lab.windows.rehearsal.faults.case import Case
 from lab.windows.rehearsal.faults.injector import Unfit
 from lab.windows.rehearsal.findings import Code, Cure, Finding, Key
@@ -88,6 +93,7 @@ class Rehearsal:
         except Inconclusive as error:
             return f"there is no clean run: {error}"
         self.results.notes += describe_caught_errors(clean)
+        self.results.notes += describe_file_changes(clean)
         doubt = await self._confirm(judge_clean(clean), None, homes[0])
         if diagnosis := self._diagnose(clean):
             self.results.diagnosis = diagnosis
@@ -159,9 +165,15 @@ class Rehearsal:
             try:
                 result = await self._try_case(case, agenda, home)
             except Inconclusive as error:
-                if agenda.drop(case, str(error)):
+                name = f"{CASE}@{case.name}"
+                self._encounters.acceptable_names.add(name)
+                if reason := self.results.acceptances.reason_for(name):
+                    agenda.drop(case, f"{error}; accepted: {reason}")
                     self.note(f"{case.name} is listed as not tried: {error}")
                     continue
+                self.results.notes.append(
+                    f"No result: {case.name}\n  accept  {option_to_accept(name)}"
+                )
                 result = CaseResult(case=case, reason=str(error))
             result = replace(result, seconds=time.monotonic() - began_at)
             if self._repeats.covers(self._unconfirmed(result.findings)):
@@ -207,12 +219,7 @@ class Rehearsal:
             findings = [finding for finding in findings if finding.key in unasked]
         has_news = any(finding.key not in unasked for finding in findings)
         if has_news and (stub := _failed_stub(clean, run)):
-            agenda.waive(case)
             raise Inconclusive(f"the outcome depends on a stub, whose {stub.cmdlet} has failed")
-        if gaps and case.script_runs > 1 and not run.unfinished and _repeats_into_gaps(clean, run):
-            agenda.waive(case)
-        if any(reasons) and not has_news and not agenda.requires(case):
-            raise Inconclusive("; ".join(filter(None, reasons)))
         return CaseResult(
             case=case,
             findings=findings,
@@ -242,7 +249,7 @@ class Rehearsal:
         self, findings: Sequence[Finding], case: Case | None, home: Home, earlier_nights: int = 0
     ) -> str:
         """Keep the new findings that a second lab shows too. Return what remains in doubt."""
-        self._encounters.finding_names.update(finding.name for finding in findings)
+        self._encounters.acceptable_names.update(finding.name for finding in findings)
         confirmed = self.results.evidence
         outcome = "not in the repeat"
         if new_keys := self._unconfirmed(findings):
@@ -330,10 +337,3 @@ def _failed_stub(clean: Run, run: Run) -> Call | None:
     usual = {Place.of(call) for call in clean.calls if call.result == "failed"}
     failed = (call for call in run.calls if call.result == "failed" and run.is_of_stub(call))
     return next((call for call in failed if Place.of(call) not in usual), None)
-
-
-def _repeats_into_gaps(clean: Run, run: Run) -> bool:
-    """Return whether a second run has new gaps only at changes that work the first time."""
-    changes = {Place.of(call) for call in clean.changes}
-    known = {gap.name for gap in clean.gaps}
-    return all(gap.name in known or Place(gap.script, gap.line) in changes for gap in run.gaps)

@@ -180,7 +180,12 @@ def as_json(results: Results) -> dict[str, Any]:
         "findings": list(map(_finding_json, explain(results))),
         "cases": cases,
         "clean": clean
-        and {"exit_code": clean.exit_code, "output": clean.output, "steps": tell(clean)},
+        and {
+            "exit_code": clean.exit_code,
+            "output": clean.output,
+            "steps": tell(clean),
+            "files": list(map(dataclasses.asdict, clean.files)),
+        },
         "gaps": [dataclasses.asdict(gap) for gap in clean.gaps] if clean else [],
         "outside_commands": outside_commands(results.subject),
         "loaded_files": [

@@ -3,6 +3,7 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import PurePath
+from typing import Literal
 
 from lab.windows.rehearsal.snapshot import Item, Row, Snapshot
 from lab.windows.rehearsal.stubs import Stub
@@ -71,6 +72,16 @@ class Request:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class FileChange:
+    """What a run has done to a file or folder in its private copy of the user's files."""
+
+    path: str
+    change: Literal["wrote", "deleted"]
+    text: str = ""
+    """The end of the lines that the user's file does not have."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Run:
     before: Snapshot
     after: Snapshot
@@ -112,13 +123,11 @@ class Run:
     """The events before the script began."""
 
     gaps: Sequence[Gap] = ()
-    warnings: Sequence[Gap] = ()
-    """Where the script would fare otherwise on Windows, if that is not among `gaps`."""
-
     missing: Sequence[Stub] = ()
     """The commands and modules among the gaps."""
 
     requests: Sequence[Request] = ()
+    files: Sequence[FileChange] = ()
     prompts: Sequence[Place] = ()
     """The lines that have asked for input, and got none."""
 

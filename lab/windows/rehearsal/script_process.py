@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import functools
 import json
 import os
 import re
@@ -20,6 +21,7 @@ from lab.process.procfs import stat
 from lab.process.spawn import kill
 from lab.windows.rehearsal.plays import LOG_NAME
 from lab.windows.rehearsal.subject import Subject
+from lab.windows.rehearsal.user_files import ROOT_VARIABLE, PrivateCopy
 from lab.winrm.inventory import Connection, build_inventory
 from protocol.client.io.journal import JournalReader
 
@@ -66,7 +68,13 @@ class ScriptProcess:
 
 @contextlib.asynccontextmanager
 async def running_script(
-    subject: Subject, lab: LabRecord, node: str, groups: Sequence[str], *, is_clean: bool
+    subject: Subject,
+    lab: LabRecord,
+    node: str,
+    groups: Sequence[str],
+    files: PrivateCopy | None,
+    *,
+    is_clean: bool,
 ) -> AsyncIterator[ScriptProcess]:
     """Start the subject on a node, and kill it on exit. `groups` are for Ansible's inventory.
 
@@ -74,7 +82,7 @@ async def running_script(
     with its last statement, as in `hvlab shell`, because such a run is no standard to compare with.
     """
     loop = asyncio.get_running_loop()
-    with _start(subject, lab, node, groups, is_clean=is_clean) as child:
+    with _start(subject, lab, node, groups, files, is_clean=is_clean) as child:
         process = ScriptProcess(child, lab.state_dir / "logs")
         os.set_blocking(process.pipe, False)
         loop.add_reader(process.pipe, process.read_output)
@@ -87,12 +95,19 @@ async def running_script(
 
 
 def _start(
-    subject: Subject, lab: LabRecord, node: str, groups: Sequence[str], *, is_clean: bool
+    subject: Subject,
+    lab: LabRecord,
+    node: str,
+    groups: Sequence[str],
+    files: PrivateCopy | None,
+    *,
+    is_clean: bool,
 ) -> "subprocess.Popen[bytes]":
     api = ",".join(coordinator.api for coordinator in lab.coordinators)
     journal = lab.state_dir / "logs"
     environment = {
         **os.environ,
+        ROOT_VARIABLE: str(files.root) if files else "",
         "HVLAB_HOME": str(Home.containing(lab).root),
         "HVLAB_API": api,
         "HVLAB_JOURNAL": str(journal),
@@ -102,7 +117,7 @@ def _start(
         "DOTNET_EnableDiagnostics": "0",
         "POWERSHELL_DIAGNOSTICS_OPTOUT": "1",
     }
-    with contextlib.ExitStack() as files:
+    with contextlib.ExitStack() as opened:
         if subject.is_program:
             argv, inherited = [subject.name, *subject.arguments], []
             environment["ANSIBLE_INVENTORY"] = str(_write_inventory(lab, groups))
@@ -123,21 +138,23 @@ def _start(
             )
             if subject.function:
                 request = Request(request.mode, text=_call_of_function(subject))
-            argv, inherited = launch.argv(), [files.enter_context(request.descriptor())]
+            argv, inherited = launch.argv(), [opened.enter_context(request.descriptor())]
             environment = {**launch.env, "HVLAB_REQUEST": str(inherited[0])}
-        answers = files.enter_context(tempfile.TemporaryFile(dir=lab.state_dir))
+        answers = opened.enter_context(tempfile.TemporaryFile(dir=lab.state_dir))
         answers.writelines(os.fsencode(f"{answer}\n") for answer in subject.answers)
         answers.seek(0)
+        start = functools.partial(
+            subprocess.Popen,
+            argv,
+            env=environment,
+            pass_fds=inherited,
+            stdin=answers if subject.answers else subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            start_new_session=True,
+        )
         try:
-            return subprocess.Popen(
-                argv,
-                env=environment,
-                pass_fds=inherited,
-                stdin=answers if subject.answers else subprocess.DEVNULL,
-                stdout=subprocess.PIPE,
-                stderr=subprocess.STDOUT,
-                start_new_session=True,
-            )
+            return files.call(start) if files else start()
         except OSError as exc:
             raise LabError(f"cannot run {argv[0]}: {exc.strerror}") from exc
 

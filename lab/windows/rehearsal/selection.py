@@ -7,11 +7,10 @@ from dataclasses import dataclass, replace
 
 from cli.errors import UsageError
 from lab.windows.rehearsal.faults.case import Case, NotTried, file_name
-from lab.windows.rehearsal.faults.kinds import KINDS, REQUIRED_KINDS
+from lab.windows.rehearsal.faults.kinds import KINDS
 from lab.windows.rehearsal.plan import plan_nights
 from lab.windows.rehearsal.results import CLEAN
 from lab.windows.rehearsal.run import Run
-from lab.windows.rehearsal.writes import Effect, has_effect
 from protocol.units import plural
 
 
@@ -76,28 +75,13 @@ class Agenda:
 
     def __init__(self, selection: Selection, wanted: Sequence[Case]) -> None:
         self._selection = selection
-        self._waived: set[str] = set()
         self._families = {case.family() for case in wanted}
         own = [case for case in wanted if selection.shard.has(case)]
         self._in_other_shards = len(wanted) - len(own)
-        by_need = sorted(own, key=lambda case: not self.requires(case))
-        self._beyond_limit = by_need[selection.cases_max :]
-        beyond = {case.name for case in self._beyond_limit}
-        self.cases = [case for case in own if case.name not in beyond]
+        self.cases = own[: selection.cases_max]
+        self._beyond_limit = own[selection.cases_max :]
         self._started = 0
         self._without_result: list[NotTried] = []
-
-    def requires(self, case: Case) -> bool:
-        """Return whether the rehearsal is inconclusive without a result of this case."""
-        is_named = bool(self._selection.names)
-        is_extra = case.is_last_pass or case.needs_history or case.name in self._waived
-        # Up to 0.5.0 a copy had no cases, and a script that passed must not become inconclusive.
-        is_extra |= case.call is not None and has_effect(case.call, Effect.COPY_EXPORT)
-        return is_named or (type(case) in REQUIRED_KINDS and not is_extra)
-
-    def waive(self, case: Case) -> None:
-        """Make a case optional, because no change to the script would give it a result."""
-        self._waived.add(case.name)
 
     @property
     def total(self) -> int:
@@ -120,12 +104,9 @@ class Agenda:
             has_room = len(self.cases) < self._selection.cases_max
             (self.cases if has_room else self._beyond_limit).append(later)
 
-    def drop(self, case: Case, reason: str) -> bool:
-        """Count a case that gave no result as not tried. Returns False if it is required."""
-        if self.requires(case):
-            return False
+    def drop(self, case: Case, reason: str) -> None:
+        """Count a case as not tried, because the user has accepted that it gives no result."""
         self._without_result.append(NotTried(case.name, reason))
-        return True
 
     @property
     def is_whole(self) -> bool:
@@ -135,7 +116,7 @@ class Agenda:
     @property
     def problem(self) -> str:
         """Why the rehearsal cannot pass, or ""."""
-        if not any(map(self.requires, self._beyond_limit)):
+        if not self._beyond_limit:
             return ""
         total = len(self.cases) + len(self._beyond_limit)
         return f"only {len(self.cases)} of {total} cases ran: raise --max-cases"

@@ -16,6 +16,7 @@ from lab.windows.rehearsal.run import Run, describe_place
 from lab.windows.rehearsal.subject import Subject, load_script
 from lab.windows.rehearsal.template import Template
 from lab.windows.rehearsal.trial import Setup, run_on
+from lab.windows.rehearsal.user_files import PrivateCopy
 
 ERROR_MARK = "hvlab: set-up error: "
 WRAPPER = f"""
@@ -61,29 +62,33 @@ def set_up(
     setup = replace(setup, topology=topology)
     note(printable(f"Running the set-up file {file.name}"))
     with private_homes(user_home, 1) as (home,):
-        template = run(cancel_on_signals(prepare_template(setup, file, home, note)))
-        yield replace(setup, template=template)
+        template, copy = run(cancel_on_signals(_prepare_template(setup, file, home, note)))
+        files = setup.files and replace(setup.files, base=copy)
+        yield replace(setup, template=template, files=files)
 
 
-async def prepare_template(
+async def _prepare_template(
     setup: Setup, file: Subject, home: Home, note: Callable[[str], None]
-) -> Template:
+) -> tuple[Template, PrivateCopy | None]:
     """The lab has long leases, because the file must not run again if the machine is busy."""
     topology = shortened(setup.topology, is_patient=True).with_winrm(False)
     cluster = await start_cluster(topology, home)
     wrapper = home.root / "set-up.ps1"
     wrapper.write_text(WRAPPER, encoding="utf-8")
     subject = Subject(name=file.name, path=str(wrapper), text=WRAPPER, arguments=[file.path])
-    result = await run_on(cluster, replace(setup, subject=subject, topology=topology, node=""))
-    if disturbance := find_disturbance(result):
-        raise Inconclusive(f"the machine is too busy for the set-up file: {disturbance}")
-    if problem := _describe_failure(result):
-        raise UsageError(printable(f"the set-up file {file.name} {problem}"))
-    for gap in result.gaps:
-        if gap.is_ours:
-            note(printable(f"The set-up file met a gap of hvlab: {gap}"))
-    await kill_scripts(home)
-    return await Template.keep(cluster, shortened(setup.topology, is_patient=False), result)
+    once = replace(setup, subject=subject, topology=topology, node="")
+    with setup.private_copy(home) as files:
+        result = await run_on(cluster, once, files=files)
+        if disturbance := find_disturbance(result):
+            raise Inconclusive(f"the machine is too busy for the set-up file: {disturbance}")
+        if problem := _describe_failure(result):
+            raise UsageError(printable(f"the set-up file {file.name} {problem}"))
+        for gap in result.gaps:
+            if gap.is_ours:
+                note(printable(f"The set-up file met a gap of hvlab: {gap}"))
+        await kill_scripts(home)
+        quick = shortened(setup.topology, is_patient=False)
+        return await Template.keep(cluster, quick, result), files
 
 
 def _describe_failure(result: Run) -> str:

@@ -11,6 +11,7 @@ from pathlib import Path
 
 from cli.errors import UsageError
 from cli.io.session import FILE_BYTES_MAX
+from cli.pwsh.io.script_file import read_script
 from protocol.io.text_file import read_text_file
 
 OUTSIDE_COMMANDS = re.compile(
@@ -76,7 +77,7 @@ def _hint_for_unreadable(name: str) -> str:
 def load_script(name: str, arguments: Sequence[str], *, what: str = "the script") -> Subject:
     name = typed_path(name)
     try:
-        text = read_text_file(Path(name), FILE_BYTES_MAX)
+        text = read_script(Path(name))
     except OSError as exc:
         hint = _hint_for_unreadable(name)
         if not (hint or name.lower().endswith(".ps1")):
@@ -110,7 +111,9 @@ def _first_text_file(words: Sequence[str]) -> tuple[str, str]:
     for file in map(Path, words):
         with contextlib.suppress(OSError):
             if file.suffix.lower() in (".ps1", ".yml", ".yaml", ".py", ".sh") and file.is_file():
-                return str(file.absolute()), read_text_file(file, FILE_BYTES_MAX)
+                is_script = file.suffix.lower() == ".ps1"
+                text = read_script(file) if is_script else read_text_file(file, FILE_BYTES_MAX)
+                return str(file.absolute()), text
     return "", ""
 
 

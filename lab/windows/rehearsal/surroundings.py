@@ -1,15 +1,19 @@
-"""What a script finds around the cluster: the user's stubs, and a network or none."""
+"""What a script finds around the cluster: stubs, a copy of the user's files, and no network."""
 
 import contextlib
 import os
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
+from cli.pwsh.io.cache import cache_folder
 from lab.common.errors import LabError
-from lab.net.netns.offline import can_be_offline, leave_network
+from lab.process.home import Home
+from lab.windows.rehearsal import mounts, user_files
+from lab.windows.rehearsal.labs import HOMES
 from lab.windows.rehearsal.stubs import Stub, Stubs
 from lab.windows.rehearsal.subject import Subject, outside_commands
+from protocol.io.private_network import CLONE_NEWNET, REMEDY, enter_namespaces
 
 OFFLINE_VARIABLE = "HVLAB_OFFLINE"
 OFFLINE_NOTE = (
@@ -19,31 +23,87 @@ OFFLINE_NOTE = (
 
 
 class CannotRunOffline(LabError):
-    """This machine cannot keep a script away from the network."""
+    """This machine cannot keep a script away from the network and from the user's files."""
 
-    def __init__(self) -> None:
+    def __init__(self, cause: str) -> None:
         super().__init__(
-            "a rehearsal runs the script without a network, but this machine allows no user "
-            "namespace for that: allow them (see hvlab doctor), rehearse in a container with "
-            "compose/run.yaml, or pass --online to let every run reach the real network"
+            "a rehearsal keeps the script from your files and from the network, but this machine "
+            f"does not allow that ({cause}): it needs Linux 5.13 or later, and you must {REMEDY}. "
+            "A container needs the options of compose/run.yaml"
         )
 
 
-def check_offline() -> None:
-    if not can_be_offline():
-        raise CannotRunOffline
+def check_isolation(home: Home, *, is_offline: bool) -> None:
+    """Raise CannotRunOffline if `isolated` would fail. It is tried in a child, because it is final.
+
+    The fork also ends the threads that NumPy's OpenBLAS has started.
+    """
+    for folder in (home.root, *_own_folders(home)):
+        home.make_private_dir(folder)
+    reader, writer = os.pipe()
+    with _mount_point() as memory:
+        if (child := os.fork()) == 0:
+            try:
+                _isolate(home, memory, (), is_offline=is_offline)
+            except OSError as error:
+                os.write(writer, str(error.strerror or error).encode(errors="replace"))
+            finally:
+                os._exit(0)
+        os.close(writer)
+        with os.fdopen(reader, encoding="utf-8") as pipe:
+            cause = pipe.read()
+        os.waitpid(child, 0)
+    if cause:
+        raise CannotRunOffline(cause)
 
 
 @contextlib.contextmanager
-def offline() -> Iterator[None]:
+def isolated(
+    home: Home, scripts: Sequence[str], *, is_offline: bool
+) -> Iterator[user_files.UserFiles]:
     """Cut off this process, from which every lab, WinRM endpoint and script inherits.
 
-    Enter it before any thread or fork server starts. The process does not get its network back.
+    Enter it before any thread or fork server starts. The process gets neither its network nor its
+    files back.
     """
-    if not leave_network():
-        raise CannotRunOffline
-    with _environment({OFFLINE_VARIABLE: "1"}):
-        yield
+    check_isolation(home, is_offline=is_offline)
+    with _mount_point() as memory:
+        yield _isolate(home, memory, scripts, is_offline=is_offline)
+
+
+@contextlib.contextmanager
+def _mount_point() -> Iterator[Path]:
+    """Yield an empty folder. It is removed even if its parent has become read-only meanwhile."""
+    folder = Path(tempfile.mkdtemp(prefix="hvlab-"))
+    parent = os.open(folder.parent, os.O_PATH)
+    try:
+        yield folder
+    finally:
+        with contextlib.suppress(OSError):  # nothing is mounted
+            mounts.detach(folder)
+        with contextlib.suppress(OSError):
+            os.rmdir(folder.name, dir_fd=parent)
+        os.close(parent)
+
+
+def _isolate(
+    home: Home, memory: Path, scripts: Sequence[str], *, is_offline: bool
+) -> user_files.UserFiles:
+    files = user_files.protect(
+        own=_own_folders(home),
+        shared=[cache_folder(os.environ)],
+        memory=memory,
+        usual_folders=[Path(script).parent for script in scripts],
+    )
+    if is_offline:
+        enter_namespaces(CLONE_NEWNET)
+        os.environ[OFFLINE_VARIABLE] = "1"
+    return files
+
+
+def _own_folders(home: Home) -> list[Path]:
+    """Return the folders of the labs, and of the logs of their failed starts."""
+    return [home.root / HOMES, home.root / "failed"]
 
 
 @contextlib.contextmanager

@@ -28,6 +28,7 @@ from lab.windows.rehearsal.run import Hang, Place, Run
 from lab.windows.rehearsal.script_process import OUTPUT_BYTES_MAX, ScriptProcess, running_script
 from lab.windows.rehearsal.subject import Subject
 from lab.windows.rehearsal.template import Template
+from lab.windows.rehearsal.user_files import PrivateCopy, UserFiles
 from lab.windows.rehearsal.writes import Effect, has_effect
 from protocol.api.attempts import Attempt
 
@@ -59,11 +60,17 @@ class Setup:
     template: Template | None = None
     """The lab of which each run gets a copy. Without one, each lab is provisioned."""
 
+    files: UserFiles | None = None
+    """Of which each run gets a private copy. Without them, a script has the files as they are."""
+
     node: str = ""
     """The node on which the script runs and with which it dies, or "" if it survives all nodes."""
 
     known_hangs: frozenset[Place] = frozenset()
     """The lines that have hung twice. Watching them to the end again would only cost time."""
+
+    def private_copy(self, home: Home) -> contextlib.AbstractContextManager[PrivateCopy | None]:
+        return self.files.private_copy(home.root) if self.files else contextlib.nullcontext()
 
     def hang_after_s_at(self, place: Place) -> float:
         return min(self.hang_after_s, KNOWN_HANG_S if place in self.known_hangs else math.inf)
@@ -91,9 +98,10 @@ async def run_trial(
     async with new_cluster(with_winrm, home, setup.template) as cluster:
         ready_at = time.time()
         setup = replace(setup, topology=topology)
-        for night in range(earlier_nights, 0, -1):
-            await _run_earlier_night(cluster, setup, age_s=night * INTERVAL_S)
-        run = await run_on(cluster, setup, case, script_runs)
+        with setup.private_copy(home) as files:
+            for night in range(earlier_nights, 0, -1):
+                await _run_earlier_night(cluster, setup, files, age_s=night * INTERVAL_S)
+            run = await run_on(cluster, setup, case, script_runs, files)
     run = replace(run, earlier_nights=earlier_nights)
     if setup.template is None:
         return run
@@ -102,17 +110,23 @@ async def run_trial(
 
 
 async def run_on(
-    cluster: Cluster, setup: Setup, case: Case | None = None, script_runs: int = 1
+    cluster: Cluster,
+    setup: Setup,
+    case: Case | None = None,
+    script_runs: int = 1,
+    files: PrivateCopy | None = None,
 ) -> Run:
     """Run the script on a lab that was started from `setup.topology`."""
     async with contextlib.AsyncExitStack() as resources:
-        trial = _Trial(setup, case, cluster, resources)
+        trial = _Trial(setup, case, cluster, files, resources)
         return await trial.run(case.script_runs if case else script_runs)
 
 
-async def _run_earlier_night(cluster: Cluster, setup: Setup, age_s: float) -> None:
+async def _run_earlier_night(
+    cluster: Cluster, setup: Setup, files: PrivateCopy | None, age_s: float
+) -> None:
     async with contextlib.AsyncExitStack() as resources:
-        trial = _Trial(setup, None, cluster, resources)
+        trial = _Trial(setup, None, cluster, files, resources)
         trial.clock[Field.ADDED_S] = -age_s
         run = await trial.run(script_runs=1)
     if run.exit_code != 0 and not run.died_with_node:
@@ -127,9 +141,12 @@ class _Trial:
         setup: Setup,
         case: Case | None,
         cluster: Cluster,
+        files: PrivateCopy | None,
         resources: contextlib.AsyncExitStack,
     ) -> None:
-        self.setup, self.case = setup, case
+        self.setup = setup
+        self.case = case
+        self.files = files
         self.cluster = ClusterObserver(cluster, lease_s=setup.topology.clocks.grant_s)
         self.script = ScriptObserver(cluster.lab.state_dir, setup.subject.path)
         self.clock = resources.enter_context(shared_clock(self.script.folder))
@@ -167,9 +184,6 @@ class _Trial:
         self.script.read()
         after = await self.cluster.snapshot()
         attempts: list[Attempt] = await self.cluster.get("/attempts")
-        met = self.script.gaps()
-        is_strict = self.setup.topology.strict
-        gaps = [gap for gap in met if gap.is_ours or (is_strict and gap.kind == "powershell-7")]
         return Run(
             before=before,
             after=after,
@@ -182,8 +196,7 @@ class _Trial:
             calls=self.script.calls,
             events=self.cluster.events[earlier_events:],
             set_up_events=self.cluster.events[:earlier_events],
-            gaps=gaps,
-            warnings=[gap for gap in met if gap not in gaps],
+            gaps=self.script.gaps(),
             errors=self.script.errors(),
             caught_errors=self.script.caught_errors(),
             reached=self.script.reached(),
@@ -191,6 +204,7 @@ class _Trial:
             stub_files=self.setup.stub_files,
             missing=self.script.missing(),
             requests=self.script.requests(),
+            files=self.files.changes() if self.files and self.case is None else (),
             prompts=self.script.prompts(),
             tasks=read_tasks(self.script.folder),
             output=self.output,
@@ -234,6 +248,7 @@ class _Trial:
             self.cluster.lab,
             self.setup.node or node,
             self.setup.groups,
+            self.files,
             is_clean=self.case is None,
         ) as self.process:
             self.pids.append(self.process.pid)

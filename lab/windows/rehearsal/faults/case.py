@@ -76,14 +76,8 @@ class Case(abc.ABC):
     nth: int = 1
     """Which call of that cmdlet on that line it is."""
 
-    is_last_pass: bool = False
-    """Whether an earlier call from that line has the same fault, and no later one."""
-
     earlier_nights: int = 0
     """How often the script runs on the case's lab before the fault is armed."""
-
-    needs_history: bool = False
-    """Whether the script's first night has no such case."""
 
     file: str = ""
     """The name of the call's file, unless that is the script itself."""

@@ -28,20 +28,3 @@ KINDS: tuple[type[Case], ...] = (
     calls.Interrupted,
 )
 """In the order in which the cases run: what most often happens on a real cluster is first."""
-
-REQUIRED_KINDS = frozenset(
-    {
-        migrations.MigrationFails,
-        migrations.MigrationCrawls,
-        restarts.StaysDown,
-        starting_states.NodeDown,
-        starting_states.NodePaused,
-        calls.CallFails,
-        calls.ReplyLost,
-        migrations.TargetDies,
-        migrations.SourceDies,
-        calls.Interrupted,
-    }
-)
-"""A rehearsal cannot pass without their cases. They are those of 0.3.0, and no fault joins them:
-a script that passed within `--max-cases` must not become inconclusive with an upgrade."""

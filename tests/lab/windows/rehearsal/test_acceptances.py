@@ -50,7 +50,7 @@ def test_printed_option_accepts_only_its_gap(name):
 @pytest.mark.parametrize("is_complete", [True, False])
 def test_unused_acceptance_is_reported_only_if_every_case_has_run(is_complete):
     acceptances = Acceptances({"hang@a.ps1:1": "gone", "OUTAGE@a.ps1:2": "still there"})
-    encounters = Encounters(finding_names={"outage@a.ps1:2"})
+    encounters = Encounters(acceptable_names={"outage@a.ps1:2"})
 
     notes = "".join(encounters.notes(Stubs(), acceptances, is_complete=is_complete))
 

@@ -41,8 +41,7 @@ def test_case_runs_on_the_later_night_unless_only_the_first_has_it():
 
     assert cases["call-fails@Set-VM:1"].earlier_nights == 0
     assert cases["call-fails@Checkpoint-VM:3"].earlier_nights == 1
-    assert agenda.requires(cases["call-fails@Checkpoint-VM:3"])
-    assert not agenda.requires(cases["call-fails@Remove-VMSnapshot:2"])
+    assert cases["call-fails@Remove-VMSnapshot:2"].earlier_nights == 1
 
 
 def test_job_fails_on_a_vm_that_is_off_only_if_the_script_works_on_it():

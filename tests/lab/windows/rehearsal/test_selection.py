@@ -8,9 +8,6 @@ from cli.errors import UsageError
 from lab.windows.rehearsal.selection import Selection, Shard
 from tests.lab.windows.rehearsal.runs import DRAIN, DRAINED, PATCHED, RESTART, call, event, run
 
-REQUIRED_CASES = 12
-"""Those of PATCHED in 0.3.0."""
-
 RETRIED = run(calls=[replace(DRAIN, result="failed", fault="call-fails"), DRAIN])
 
 
@@ -26,23 +23,26 @@ def reasons(agenda):
     return {each.fault: each.reason for each in agenda.not_tried}
 
 
-def test_limit_that_held_the_required_cases_still_lets_a_script_pass():
-    agenda = choose(PATCHED, REQUIRED_CASES)
+@pytest.mark.parametrize(
+    "clean", [PATCHED, DRAINED, run(calls=[RESTART, RESTART])], ids=["patch", "drain", "loop"]
+)
+def test_every_limit_that_leaves_out_a_case_prevents_a_pass(clean):
+    every = names(choose(clean))
 
-    assert agenda.problem == ""
-    assert "interrupted@Restart-Computer:2" in names(agenda)
-    assert "--max-cases" in reasons(agenda)["3 more cases"]
-    assert "--max-cases" in choose(PATCHED, REQUIRED_CASES - 1).problem
-
-
-def test_last_pass_of_a_loop_is_not_required():
-    once = choose(run(calls=[RESTART]))
-
-    assert choose(run(calls=[RESTART, RESTART]), len(once.cases)).problem == ""
+    assert choose(clean, len(every)).problem == ""
+    for limit in range(1, len(every)):
+        agenda = choose(clean, limit)
+        assert "--max-cases" in agenda.problem
+        assert names(agenda) == every[:limit], "the likeliest cases run"
 
 
-def test_room_under_the_limit_goes_to_the_likeliest_case():
-    assert names(choose(PATCHED, REQUIRED_CASES + 1))[1] == "no-room@node2"
+def test_follow_up_beyond_the_limit_prevents_a_pass():
+    agenda = choose(DRAINED, len(choose(DRAINED).cases))
+
+    for case in agenda.take():
+        agenda.follow_up(DRAINED, case, RETRIED)
+
+    assert "--max-cases" in agenda.problem
 
 
 @pytest.mark.parametrize("count", [1, 2, 3, 7, 50])
@@ -92,12 +92,12 @@ def test_faults_that_do_not_fit_are_listed_with_the_reason():
     assert not not_tried.keys() & {"migration-fails", "source-dies"}
 
 
-def test_only_a_case_that_is_not_required_may_give_no_result():
+def test_accepted_case_without_a_result_is_listed_as_not_tried():
     agenda = choose(DRAINED)
     cases = {case.fault: case for case in agenda.cases}
 
-    assert not agenda.drop(cases["call-fails"], "it missed")
-    assert agenda.drop(cases["vm-off"], "it missed")
+    agenda.drop(cases["vm-off"], "it missed")
+
     assert reasons(agenda)["vm-off@vm1"] == "it missed"
 
 

@@ -215,15 +215,15 @@ def test_question_in_a_powershell_that_the_script_has_started_counts_too(cli, tm
     assert "child.ps1:2" in report["cases"][0]["reason"]
 
 
-async def test_ctrl_c_leaves_no_lab_or_daemon_and_spares_a_lab_of_the_same_name(cli, tmp_path):
-    own_file, marker = cli.home.folder("c1") / "data", tmp_path / "running"
+async def test_ctrl_c_leaves_no_lab_or_daemon_and_spares_a_lab_of_the_same_name(cli):
+    own_file = cli.home.folder("c1") / "data"
     cli.home.make_private_dir(cli.home.root)
     own_file.parent.mkdir(parents=True)
     own_file.touch()
-    script = f"sh -c 'setsid sleep 900 >/dev/null 2>&1 & touch {marker}; sleep 900'"
+    script = "sh -c 'setsid sleep 900 >/dev/null 2>&1 & touch $HVLAB_HOME/running; sleep 900'"
 
     async def has_begun():
-        return marker.exists() or None
+        return any(cli.home.root.glob("rehearsals/*/running")) or None
 
     with started(cli, script) as process:
         await until("the script did not start", has_begun, WITHIN_S)

@@ -134,14 +134,16 @@ def test_set_up_runs_once_is_not_judged_and_is_in_the_repeat_command(tmp_path):
         "Set-Content C:\\node.txt node3\n"
         "Stop-VM vm1 -ComputerName node2 -TurnOff -Force"
     )
-    script = "Move-ClusterGroup 'Cluster Group' -Node (Get-Content C:\\node.txt)\n'done'"
+    script = "Move-ClusterGroup 'Cluster Group' -Node (Get-Content C:\\node.txt)\n"
+    script += f"'runs=' + (Get-Content '{tmp_path}/runs')"
 
     _, report = rehearse(tmp_path, script, setup, "--case=call-fails@Move-ClusterGroup:1")
 
     (finding,) = report["findings"]
     assert finding["code"] == "false-success"
     assert f"--setup={tmp_path}/set up.ps1" in shlex.split(finding["repeat"])
-    assert (tmp_path / "runs").read_text().split() == ["once"]
+    assert "runs=once" in finding["output"].splitlines()
+    assert not (tmp_path / "runs").exists()
 
 
 @needs_pwsh
