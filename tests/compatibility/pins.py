@@ -20,6 +20,7 @@ RELEASES = {
     "dea99239": HERE / "dea99239",
     "50d5ecb5": HERE / "50d5ecb5",
     "2b6b616a": HERE / "2b6b616a",
+    "78223b3b": HERE / "78223b3b",
 }
 """The folder of each released commit, oldest first. It has `files.tar.xz`, and any `pinned/`."""
 
