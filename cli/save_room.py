@@ -40,7 +40,7 @@ def find_shortages(
     for vm in vms:
         by_volume[vm["home"]].append(vm)
     places = [(row["name"], row["free_bytes"], by_volume[row["name"]]) for row in volumes]
-    places.append(("the disk of the lab's folder", machine_free_bytes, vms))
+    places.append(("the disk of the lab's folder", machine_free_bytes, list(vms)))
     shortages = []
     for place, free_bytes, saved_there in places:
         needed_bytes = sum(map(state_bytes_max, saved_there))

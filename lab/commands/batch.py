@@ -14,6 +14,7 @@ import typer
 from cli.errors import EXIT_OK, UsageError
 from cli.io.runner import Program, invoke
 from cli.session import Json, examples
+from lab.commands.forwarding import not_applied_at
 from lab.commands.labs import ReapingRunner
 from lab.commands.program import program
 from lab.process.replies import print_reply
@@ -31,7 +32,7 @@ def batch(as_json: Json = False) -> None:
     """
     codes = [EXIT_OK]
     with contextlib.ExitStack() as process:
-        runner = ReapingRunner(process)
+        runner = ReapingRunner(process, not_applied_at)
         for args in _read_commands():
             if args[0] == "up":
                 process.enter_context(

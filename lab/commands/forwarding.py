@@ -8,7 +8,6 @@ import contextlib
 import functools
 import itertools
 import json
-import os
 import shutil
 import signal
 import subprocess
@@ -69,23 +68,23 @@ def no_api_remedy(api: str) -> str:
     return "if the coordinator was killed or paused, bring it back with hvlab fault heal --all"
 
 
+@functools.cache
+def _warn_of_not_applied() -> None:
+    print(NOT_APPLIED_WARNING, file=sys.stderr)
+
+
 def report_not_applied() -> None:
     """Have this command say so, once, if its Compose lab runs without changes of its topology."""
-
-    @functools.cache
-    def warn() -> None:
-        print(NOT_APPLIED_WARNING, file=sys.stderr)
-
-    ON_NOT_APPLIED.set(warn)
+    ON_NOT_APPLIED.set(_warn_of_not_applied)
     if (lab := shared_lab()) is not None and (lab.state_dir / NOT_APPLIED_MARKER).exists():
-        warn()
+        _warn_of_not_applied()
 
 
 def not_applied_at(api: str) -> list[str]:
-    """As `find_not_applied`, but also for the Compose lab in HVLAB_API."""
-    given = os.environ.get("HVLAB_API", "")
-    if api in given and not lab_at(api) and not compose_lab_at(api):
-        return _not_applied_in_console(given, time.monotonic() // CONSOLE_REFRESH_S)
+    """As `find_not_applied`, but also for a Compose lab, once its API has reported such changes."""
+    has_warned = _warn_of_not_applied.cache_info().currsize > 0
+    if has_warned and not (lab_at(api) or compose_lab_at(api)):
+        return _not_applied_in_console(api, time.monotonic() // CONSOLE_REFRESH_S)
     return find_not_applied(api)
 
 

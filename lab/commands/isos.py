@@ -12,7 +12,7 @@ from cli.errors import UsageError
 from cli.io.client import Client
 from cli.paths import path
 from cli.session import Json, examples
-from lab.commands.labs import LabName, find_lab, print_json
+from lab.commands.labs import LabName, print_json, reach_lab
 from lab.common.errors import LabError
 from protocol.vm_settings.drives import iso_path_problem
 
@@ -36,7 +36,7 @@ def put(
         raise UsageError("pass either --volume or --node")
     if problem := iso_path_problem(f"/{file.name}"):
         raise UsageError(f"invalid ISO file {file.name!r}: {problem}")
-    record = find_lab(name)
+    record = reach_lab(name)
     client = Client(",".join(coordinator.api for coordinator in record.coordinators))
     if volume is not None:
         folder = asyncio.run(client.get(path("volumes", volume)))["path"]

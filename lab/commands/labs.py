@@ -171,7 +171,7 @@ def lab_at(api: str) -> LabRecord | None:
 
 def find_folder(api: str) -> Path | None:
     """Return the folder of the lab with this API, if it is on this machine."""
-    record = lab_at(api)
+    record = lab_at(api) or compose_lab_at(api)
     return None if record is None else record.state_dir
 
 
@@ -200,7 +200,9 @@ def lab_names() -> list[str]:
 class ReapingRunner(LiveRunner):
     """A runner whose labs are stopped when its process ends."""
 
-    def __init__(self, process: contextlib.ExitStack) -> None:
+    def __init__(
+        self, process: contextlib.ExitStack, find_not_applied: Callable[[str], list[str]]
+    ) -> None:
         super().__init__(
             find_api,
             find_folder=find_folder,

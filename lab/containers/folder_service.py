@@ -57,7 +57,7 @@ def prepare(topology: Topology, api_urls: str) -> None:
     for name in ("nodes", "logs", BREAKPOINTS):
         (FOLDER / name).mkdir(mode=0o700, exist_ok=True)
     _link(SECRET_LINK, secret_path(SECRET_FOLDER))
-    _link(WITNESS, STATE / WITNESS)
+    _prepare_witness_folder(topology)
     _link(SAN, HOST_VOLUMES / SAN / SAN)
     for name, node in topology.nodes.items():
         _link(f"nodes/{name}", HOST_VOLUMES / name / "nodes" / name)
@@ -90,6 +90,15 @@ def store_topology(folder: Path, topology: Topology) -> None:
     create_drive_files(folder, topology, earlier)
     replace_topology(folder, topology)
     (folder / DRIVES_MARKER).touch()
+
+
+def _prepare_witness_folder(topology: Topology) -> None:
+    """A topology's folder witness has a volume. Without one, a script's witness stays in here."""
+    folder = FOLDER / WITNESS
+    if folder.is_symlink():
+        folder.unlink()
+    if witness_folder(topology, STATE) and not folder.exists():
+        folder.symlink_to(STATE / WITNESS)
 
 
 def _link(name: str, target: Path) -> None:
