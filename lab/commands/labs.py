@@ -429,11 +429,6 @@ def up(
         )
     kept = [row["lab"] for row in _describe_all() if row["state"] == "stopped"]
     if as_json:
-        from lab.topology.effects import unused_keys
-
-        # They are among the progress lines, which --json omits.
-        for message in unused_keys(spec):
-            typer.echo(f"{spec.name}: {message}", err=True)
         outcome = {"resumed": resumes, "kept": kept, "changes": list(map(str, changes))}
         print_json({**record.public(), "console": console_url, **outcome})
         return

@@ -53,8 +53,11 @@ from lab.net.compose.addressing import (
 )
 from lab.net.fabric.layout import Layout
 from lab.net.netns.naming import OPERATORS
+from lab.topology.constants import COMPOSE
+from lab.topology.fabric_support import PLAIN_COMPOSE
 from lab.topology.san import SAN
 from lab.topology.topology import Topology, dump_topology, parse_topology
+from lab.topology.unemulated import require_emulated
 from protocol.advice import advise
 from protocol.errors import Refused
 from protocol.tokens import TOKEN_FILE_VARIABLE
@@ -472,7 +475,11 @@ def _with_prefixes(value: Any, prefixes: Mapping[str, str]) -> Any:
 def compose_text(
     topology: Topology, source: str, console: bool = False, build_context: str | None = None
 ) -> str:
-    """Return the compose file, headed by the command that regenerates it from `source`."""
+    """Return the compose file, headed by the command that regenerates it from `source`.
+
+    Raises NotEmulated for a key that the file's lab would not apply.
+    """
+    require_emulated(topology, COMPOSE if console or build_context is not None else PLAIN_COMPOSE)
     command = advise("topology compose", source)
     if build_context is not None:
         command += f" --build {build_context}"

@@ -26,13 +26,13 @@ from lab.net.compose.addressing import (
     gateway,
     largest_mtu,
 )
-from lab.net.fabric.layout import COMPOSE, DEFAULT_PORTS, Layout
+from lab.net.fabric.layout import DEFAULT_PORTS, Layout
 from lab.net.fabric.shaping import TCP_BUFFER_BYTES_MAX
 from lab.net.netns.naming import OPERATORS
 from lab.net.netns.plan import hosts
 from lab.net.netns.relayed import relayed_paths
 from lab.process.home import witness_path
-from lab.topology.fabric_support import has_link_settings, require_supported
+from lab.topology.fabric_support import has_link_settings
 from lab.topology.san import SAN, witness_lun
 from lab.topology.topology import Topology
 from protocol.tokens import TOKEN_FILE_VARIABLE, TOKEN_VARIABLE
@@ -84,11 +84,7 @@ on 127.0.0.1 (moby/moby#45610). Without an answer, they cannot connect.
 
 
 def document(topology: Topology, layout: Layout | None = None) -> Document:
-    """Return the services of the cluster's programs, which do not shape their links yet.
-
-    Raises NotEmulated if the topology cannot run in containers.
-    """
-    require_supported(topology, COMPOSE)
+    """Return the services of the cluster's programs, which do not shape their links yet."""
     layout = layout or build_layout(topology)
     san = {SAN: _san(topology, layout)} if topology.san is not None else {}
     etcd = stores.services(topology)

@@ -29,6 +29,7 @@ from lab.deploy.applied import describe_problems, read_applied, write_held_back
 from lab.deploy.cluster_remedies import eviction
 from lab.deploy.remedy import ONLY_NEW_LAB
 from lab.topology.changes import Change, Kind, compare, settings_of
+from lab.topology.constants import COMPOSE
 from lab.topology.marked_yaml import FILE_BYTES_MAX
 from lab.topology.topology import (
     VM_FILE_KEYS,
@@ -36,6 +37,7 @@ from lab.topology.topology import (
     dump_topology,
     parse_topology,
 )
+from lab.topology.unemulated import require_emulated
 from protocol.io.atomic_file import replace_file
 from protocol.io.text_file import read_text_file
 from protocol.windows.personalities import Personality
@@ -65,6 +67,7 @@ def store_in_image(environ: Mapping[str, str], compose_folder: Path, image_folde
         ) from error
     original = parse_topology(environ[TOPOLOGY_VARIABLE], TOPOLOGY_VARIABLE)
     edited = _with_original_paths(parse_topology(text, name), original)
+    require_emulated(edited, COMPOSE, stored=original)
     if changes := _container_changes(original, edited):
         raise LabError(
             f"{name} needs other containers ({changes}). {_eviction_advice(original, edited)}"

@@ -15,12 +15,12 @@ from typing import Any
 from cli.errors import NoLinuxImage, RequestRefused
 from cli.io.client import Client
 from cli.paths import path
-from lab.common.errors import LabError
+from lab.common.errors import LabError, NotEmulated
 from lab.common.polling import Poll, until
 from lab.deploy.form_disks import add_disks, with_retry
 from lab.deploy.form_vms import ONLINE_TIMEOUT_S, Journal, create_vhds, create_vms
 from lab.process.home import witness_path
-from lab.topology.effects import quorum_mode, unused_keys
+from lab.topology.effects import quorum_mode
 from lab.topology.rules import rule_requests, sites_of
 from lab.topology.san import witness_lun
 from lab.topology.topology import Topology
@@ -100,13 +100,12 @@ class Provisioner:
         request = cluster_request(self.topology, self.state_dir, self.luns)
         await self.api.post("/cluster", {**request, "nodes": self._nodes})
 
-    async def report_unused_keys(self) -> None:
-        for message in unused_keys(self.topology):
-            self._tell(message)
-        if self.is_remote and self.topology.condition.has_faults:
-            self._tell("its witness and links work: only hvlab up makes them fail")
+    async def check_strict(self) -> None:
         if self.topology.strict and not (await self.api.get("/cluster"))["strict"]:
-            self._tell("strict has no effect: its coordinator was started without --strict")
+            raise NotEmulated(
+                "strict: the coordinator was started without --strict: start it from this "
+                "topology, or remove the key"
+            )
 
     async def set_properties(self) -> None:
         if self.topology.properties:
@@ -197,7 +196,7 @@ class Provisioner:
 
 
 CLUSTER_STEPS: Steps = {
-    "report_unused_keys": Provisioner.report_unused_keys,
+    "report_unused_keys": Provisioner.check_strict,
     "set_properties": Provisioner.set_properties,
     "configure_nodes": Provisioner.configure_nodes,
     "configure_networks": Provisioner.configure_networks,

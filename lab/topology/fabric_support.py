@@ -370,9 +370,3 @@ def fabric_refusals(topology: Topology, way: str) -> Iterator[str]:
 def has_link_settings(topology: Topology) -> bool:
     of_links = [row for row in SETTINGS.values() if row.is_of_links]
     return any(row.covers(use) for use in find_uses(topology) for row in of_links)
-
-
-def require_supported(topology: Topology, fabric: str) -> None:
-    """Raise NotEmulated for the first setting that the fabric cannot apply."""
-    if refusal := next(fabric_refusals(topology, fabric), None):
-        raise NotEmulated(refusal)

@@ -35,8 +35,7 @@ TIMEOUT_S = 120.0
 COMPLETED_SHARE_MIN = 0.9
 
 TOPOLOGY = """\
-san: {luns: [{name: data, size: 1GiB, use: volume}, {name: quorum, size: 64MiB}]}
-quorum: {witness: {disk: quorum}}
+san: {luns: [{name: data, size: 1GiB, use: volume}]}
 properties: {MigrationRetentionCount: 50, EventRetentionCount: 200}
 """
 

@@ -14,7 +14,7 @@ from lab.bench.experiment.effects import missed_write_rate, unused_options
 from lab.bench.experiment.filled_disks import import_filled_disks
 from lab.bench.experiment.flush_latency import measure_flush_s
 from lab.bench.experiment.probe import Probe
-from lab.common.errors import LabError
+from lab.common.errors import LabError, NotEmulated
 from lab.common.polling import until
 from lab.deploy.cluster import ANY_PORT, Cluster, make_topology, running_cluster
 from lab.deploy.launch import Programs
@@ -206,6 +206,11 @@ class Testbed:
 
     async def start(self) -> Cluster:
         if self._cluster is None:
+            if self.topology.condition.has_faults:
+                raise NotEmulated(
+                    "condition: an experiment injects no faults: remove witness_failed and "
+                    "failed_links"
+                )
             home = Home.temporary(self.folder / "home")
             lab = running_cluster(self.topology, home, self.programs, self.fabric)
             self._cluster = await self._open.enter_async_context(lab)

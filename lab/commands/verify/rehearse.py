@@ -183,7 +183,6 @@ def rehearse(
     Exit codes: 0 no finding, 1 a finding, 4 inconclusive.
     """
     from lab.report.page import Machine
-    from lab.topology.effects import unused_keys
     from lab.verify.scenarios.results import EXIT_CODES
     from lab.windows.rehearsal import labs, report, surroundings
     from lab.windows.rehearsal.acceptances import Acceptances
@@ -244,8 +243,6 @@ def rehearse(
         names=names or (), every_call=every_call, cases_max=max_cases, shard=Shard.parse(shard)
     )
     fitting = labs.count_fitting(setup.topology)
-    for message in unused_keys(setup.topology):
-        typer.echo(f"{setup.topology.name}: {message}", err=True)
     note = progress_printer(as_json)
     surroundings.check_isolation(home(), is_offline=is_offline)
     labs.prepare_machine(setup.topology, note)  # it may download

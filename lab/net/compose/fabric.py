@@ -12,8 +12,8 @@ from lab.net.fabric.layout import COMPOSE, Layout
 from lab.process.home import Home
 from lab.process.procfs import machine_memory_bytes
 from lab.topology.checks import check_machine
-from lab.topology.fabric_support import require_supported
 from lab.topology.topology import Topology
+from lab.topology.unemulated import require_emulated
 from protocol.units import plural
 
 
@@ -25,7 +25,7 @@ class ComposeFabric:
 
     def allocate(self, topology: Topology, home: Home) -> Layout:
         """Check the preconditions and return the layout. Compose creates the networks later."""
-        require_supported(topology, COMPOSE)
+        require_emulated(topology, COMPOSE)
         if refusal := check_machine(topology, machine_memory_bytes()):
             raise LabError(refusal)
         return build_layout(topology)

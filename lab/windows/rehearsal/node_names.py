@@ -5,11 +5,11 @@ from collections.abc import Sequence
 
 from cli.errors import UsageError
 from lab.topology.checks import check
-from lab.topology.effects import unused_keys
 from lab.topology.parts import Quorum
 from lab.topology.topology import Topology
 from lab.topology.values import check_name
 from protocol.naming import same_name
+from protocol.windows.personalities import Feature
 
 
 def with_node_names(topology: Topology, names: Sequence[str]) -> Topology:
@@ -30,7 +30,9 @@ def with_node_names(topology: Topology, names: Sequence[str]) -> Topology:
         for (name, vm), node in zip(topology.vms.items(), itertools.cycle(names))
     }
     renamed = topology.model_copy(update={"nodes": nodes, "vms": vms})
-    if any(unused_keys(renamed)):  # before 2012 R2, an odd number of nodes has no witness
+    is_witness_static = not renamed.supports(Feature.DYNAMIC_WITNESS)
+    if is_witness_static and renamed.quorum.mode is None and len(renamed.members) % 2:
+        # Its vote would make the total even.
         renamed = renamed.model_copy(update={"quorum": Quorum()})
     if problems := list(check(renamed)):
         raise UsageError(f"--node-names: {problems[0][1]}")

@@ -7,7 +7,6 @@ import pytest
 from lab.topology.topology import Topology, parse_topology
 from lab.verify.simulation.topology.api import run_client
 from lab.verify.simulation.topology.cluster import TopologyCluster
-from lab.verify.simulation.topology.model import left_out
 from tests.support.provisioning import Interrupted, InterruptingClient, lasting, provisioned
 
 EVERYTHING = r"""
@@ -158,39 +157,22 @@ quorum: {witness: {share: vote}}
 
 
 def formed(text):
-    """Return the quorum of a new cluster, and what the user was told."""
+    """Return the quorum of a new cluster."""
     cluster = TopologyCluster(0, parse_topology(text))
     cluster.start_programs()
-    notes = []
     quorum = {}
 
     async def form(api):
-        await replace(cluster.provisioner(api), note=notes.append).provision()
+        await cluster.provisioner(api).provision()
         quorum.update(await api.get("/quorum"))
 
     run_client(cluster, form)
-    return quorum, "\n".join(notes)
+    return quorum
 
 
-@pytest.mark.parametrize("personality", ["2012r2", "2022"])
-def test_odd_number_of_nodes_gets_a_dynamic_witness(personality):
-    quorum, notes = formed(f"{THREE_NODES}personality: {personality}\n")
+@pytest.mark.parametrize("personality", ["2008r2", "2012r2", "2022"])
+def test_odd_number_of_nodes_gets_the_witness_that_the_topology_names(personality):
+    quorum = formed(f"{THREE_NODES}personality: {personality}\n")
 
     assert quorum["mode"] == "NodeAndFileShareMajority"
     assert quorum["witness"]["name"] == "vote"
-    assert "no effect" not in notes
-
-
-def test_witness_that_an_older_cluster_does_not_use_is_reported():
-    quorum, notes = formed(THREE_NODES)
-
-    assert quorum["witness"] is None
-    assert "quorum.witness has no effect" in notes
-    assert "mode: NodeAndFileShareMajority" in notes
-    assert any("quorum.witness" in line for line in left_out(parse_topology(THREE_NODES)))
-
-
-def test_settings_of_a_node_outside_the_cluster_are_reported():
-    _, notes = formed(THREE_NODES.replace("hv3: ", "hv3: {failover_clustering: false, weight: 0}"))
-
-    assert "nodes.hv3.weight has no effect" in notes

@@ -483,13 +483,3 @@ def test_lab_folder_of_the_released_version_is_resumed(make_cli, tmp_path):
     assert resumed["state_dir"] == str(cli.home.folder("san"))
     assert running_vms(cli) == {"off1": False, "run1": True, "saved1": False}
     assert cli.data("vm", "show", "saved1")["saved"]
-
-
-def test_up_with_json_still_says_which_keys_have_no_effect(make_cli):
-    nodes = "node2: {memory: 64MiB, failover_clustering: false, weight: 0}"
-    cli = make_cli(PLAIN.replace("node2: {memory: 64MiB}", nodes))
-
-    _, out, err = cli.run("up", str(cli.topology), "--json")
-
-    assert json.loads(out)["resumed"] is False
-    assert "nodes.node2.weight has no effect" in err

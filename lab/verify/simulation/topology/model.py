@@ -4,7 +4,6 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 from lab.topology.checks import VM_PROGRAM_KEYS
-from lab.topology.effects import unused_keys
 from lab.topology.networks import Nic, Wire, nic_overrides
 from lab.topology.roles import ROLE_KEYS
 from lab.topology.topology import Topology, Vm
@@ -62,8 +61,7 @@ def _with_disk_io(topology: Topology) -> list[str]:
 
 def left_out(topology: Topology) -> list[str]:
     """Return a sentence for each part of the topology that the simulation does not model."""
-    differences = [f"{text}: {name_list(names)}" for text, names in _differences(topology) if names]
-    return [f"{sentence}." for sentence in (*differences, *unused_keys(topology))]
+    return [f"{text}: {name_list(names)}." for text, names in _differences(topology) if names]
 
 
 def _differences(topology: Topology) -> Iterator[tuple[str, list[str]]]:

@@ -3,7 +3,6 @@
 import pytest
 
 from cli.errors import UsageError
-from lab.topology.effects import unused_keys
 from lab.topology.topology import builtin, dump_topology, parse_topology
 from lab.windows.rehearsal.node_names import with_node_names
 from lab.windows.rehearsal.stubs import Stub, Stubs, draft_stub_file
@@ -53,7 +52,7 @@ def test_default_topology_takes_any_number_of_named_nodes(personality, count):
     topology = with_node_names(builtin("sample", personality=personality), names)
 
     assert list(parse_topology(dump_topology(topology)).nodes) == names
-    assert list(unused_keys(topology)) == []
+    assert (topology.quorum.witness is None) == (personality == "2008r2" and count % 2 == 1)
 
 
 @pytest.mark.parametrize("names", [[""], ["a", "A"], ["a b"], ["a", "coordinator"]])
