@@ -38,6 +38,7 @@ from protocol.io import private_network, timeouts
 from protocol.io.owner_gate import LOSS_TAG, REFUSAL_TAG
 from protocol.io.packages import ACCELERATOR_VARIABLE, child_environment
 from protocol.io.processes import PipedChild, kill_group, start_child
+from protocol.units import require_units
 from protocol.version import VERSION
 from protocol.vm_switch import CLIENT_NAME_SERVER, host_label
 
@@ -85,6 +86,7 @@ __all__ = [
     "pack_files",
     "private_network",
     "read_calls",
+    "require_units",
     "start_child",
     "timeouts",
     "warning_handlers",

@@ -6,7 +6,7 @@ from typing import Any, Unpack
 from urllib.parse import quote
 
 from hvlab._plugin.progress import announce_if_slow
-from hvlab._shared import convert_image, in_thread, pack_files
+from hvlab._shared import convert_image, in_thread, pack_files, require_units
 from hvlab.errors import Failed, Inconclusive, Refused, Unreachable, is_expected
 from hvlab.lab._new_vm import RESOURCE_PREFIXES, NewVm, translate
 from hvlab.lab._observation import LOOK_EVERY_S, WITHIN_S, LabObservation
@@ -59,7 +59,7 @@ class LabVms(LabObservation):
             "node": node,
             "workload": workload,
         }
-        body |= {"guest": guest, **new.fields}
+        body = require_units({**body, "guest": guest, **new.fields})
         if new.is_completed_later:
             body["start"] = False
         row = await self._api.post("/vms", {key: x for key, x in body.items() if x is not None})
@@ -86,7 +86,7 @@ class LabVms(LabObservation):
         role = dict(new.role)
         has_role = new.fields.get("ha", True) and not new.fields.get("local")
         for disk in new.later_disks:
-            body = dict(disk)
+            body = require_units(disk)
             if body.pop("local", False) and has_role:
                 role["resource"] = {**role.get("resource", {}), "PossibleOwners": [node]}
             await self._api.post(f"/vms/{quoted}/disks", body)
@@ -132,7 +132,7 @@ class LabVms(LabObservation):
         assert moved.outcome == "completed"
         ```
         """
-        body = dict(how) if to is None else {"to": to, **how}
+        body = require_units(how if to is None else {"to": to, **how})
         started = await self._api.post(f"/vms/{quote(vm, safe='')}/migrate", body)
         self._lifetime.migrations.add(started["attempt"])
         return await self._result_of(started["attempt"], vm, within_s)

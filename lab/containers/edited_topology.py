@@ -66,7 +66,7 @@ def store_in_image(environ: Mapping[str, str], compose_folder: Path, image_folde
             f"cannot read {name} ({error.strerror}): put it back into the folder compose"
         ) from error
     original = parse_topology(environ[TOPOLOGY_VARIABLE], TOPOLOGY_VARIABLE)
-    edited = _with_original_paths(parse_topology(text, name), original)
+    edited = _with_original_paths(parse_topology(text, name, is_typed=True), original)
     require_emulated(edited, COMPOSE, stored=original)
     if changes := _container_changes(original, edited):
         raise LabError(

@@ -10,7 +10,7 @@ from lab.topology.changes import Settings
 from lab.topology.topology import Vhd as WantedVhd
 from protocol.api.vms import Vhd, Vm, VmDisk
 from protocol.naming import same_name
-from protocol.units import SECTOR_BYTES, exact_size, parse_size
+from protocol.units import SECTOR_BYTES, exact_size, parse_bytes
 
 DISK_KEYS = ("disk", "disks", "disk_kind", "parents")
 
@@ -51,7 +51,7 @@ def _disks_of(vm: Settings) -> list[_Disk]:
 
 
 def _bytes(size: int | str) -> int:
-    return parse_size(str(size), SECTOR_BYTES)
+    return parse_bytes(str(size), SECTOR_BYTES)
 
 
 def disk_commands(before: Settings, now: Settings, row: Vm) -> list[Command] | None:

@@ -37,7 +37,14 @@ from protocol.io.text_file import read_text_file
 from protocol.migration_options import MigrationOptions
 from protocol.names import Fill, VmSpec
 from protocol.traces.io.files import load_trace_for
-from protocol.units import exact_bit_rate, exact_size, parse_rate, parse_seconds, parse_size
+from protocol.units import (
+    exact_bit_rate,
+    exact_size,
+    parse_bytes,
+    parse_rate,
+    parse_seconds,
+    require_units,
+)
 from protocol.workload import (
     check_combined_memory,
     check_workload_disks,
@@ -192,7 +199,7 @@ def quantities(values: Sequence[Any]) -> tuple[str, list[float]]:
         return "", list(values)
     parsers: dict[str, Callable[[str], float]] = {
         "s": parse_seconds,
-        "bytes": parse_size,
+        "bytes": parse_bytes,
         "bytes_per_s": parse_rate,
         "share": parse_fraction,
     }
@@ -347,7 +354,7 @@ def _expand(
     with _at(("topology",)):
         topology = None
         if "\n" in file.topology:
-            topology = parse_topology(file.topology)
+            topology = parse_topology(file.topology, is_typed=True)
         elif file.topology:
             topology = find_topology(file.topology, path.parent)
         if topology and len(topology.members) < 2:
@@ -445,13 +452,6 @@ def _with_cases(experiment: Experiment, by_former_name: Mapping[str, Case]) -> E
 
 
 def _warnings(file: _File, cases: Sequence[Case]) -> Iterator[str]:
-    for case in cases:
-        downtime = str(case.options.get("downtime", "")).strip()
-        if downtime[-1:].isdigit() and (case.request.downtime or 0) >= 1:
-            yield (
-                f"downtime: {downtime} has no unit, and so means {downtime} s. For milliseconds, "
-                f"write {downtime}ms."
-            )
     if cases[0].cluster is None:
         for key in filter(is_cluster_setting, file.factors):
             yield f"the factor {key} is only a placeholder. To make it a setting, add an action."
@@ -593,8 +593,9 @@ def _case(given: Mapping[str, tuple[Any, KeyPath]], file: _File, folder: Path) -
     values |= {key: 0 for key in ("delta", "link") if values.get(key) in ("off", "0", False)}
     options = {key: value for key, value in values.items() if key in OPTIONS}
     try:
-        request = MigrateBody.model_validate_json(json.dumps(options))
-        body = {"memory": values["memory"], "workload": workload, "fill": values["fill"]}
+        request = MigrateBody.model_validate_json(json.dumps(require_units(options)))
+        body = require_units({"memory": values["memory"]})
+        body |= {"workload": workload, "fill": values["fill"]}
         vm = CreateBody.model_validate_json(json.dumps({"name": VM, **body}))
     except ValidationError as error:
         first = error.errors()[0]

@@ -95,11 +95,16 @@ def test_placeholder_of_a_released_file_does_not_become_a_setting(tmp_path):
     assert "only a placeholder" in experiment.warnings[0]
 
 
-@pytest.mark.parametrize(("downtime", "count"), [("50", 1), ("50ms", 0), ("0.05", 0)])
-def test_long_downtime_without_a_unit_gets_one_warning(tmp_path, downtime, count):
-    experiment = load(tmp_path, f"fixed: {{downtime: {downtime}}}\nfactors: {{streams: [1, 2]}}")
+@pytest.mark.parametrize("setting", ["downtime: 50", "rate: 100", "delta: 64", "memory: 4096"])
+def test_implausible_number_without_a_unit_is_refused(tmp_path, setting):
+    with pytest.raises(TopologyError, match="invalid " + setting.partition(":")[0]):
+        load(tmp_path, f"fixed: {{{setting}}}")
 
-    assert len(experiment.warnings) == count
+
+def test_short_downtime_needs_no_unit(tmp_path):
+    (case,) = load(tmp_path, "fixed: {downtime: 0.05}").cases
+
+    assert case.request.downtime == 0.05
 
 
 @pytest.mark.parametrize(
