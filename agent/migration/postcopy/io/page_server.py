@@ -24,7 +24,7 @@ from agent.migration.dialing import PEER_TIMEOUT_S
 from agent.migration.postcopy import wire
 from agent.migration.postcopy.io.final_scan import FinalScan
 from agent.migration.postcopy.io.socket_options import PROGRESS_INTERVAL_S, send_all
-from agent.migration.postcopy.receipts import SendWindow, first_window_max
+from agent.migration.postcopy.receipts import WINDOW_PAGES_MIN, SendWindow, first_window_max
 from agent.migration.postcopy.scheduler import PageScheduler
 from agent.migration.postcopy.source import LATE_PAGES_BUDGET_S
 from agent.migration.stream.io.pages import allocate_buffer, gather
@@ -241,7 +241,9 @@ class PageServer:
         else:
             late_s = now - self._late_sent_at
             late_pages = 0 if self._late is None else self._late.to_send.pages
-            self._window.start(late_s, now, first_window_max(late_pages, late_s - self._connect_s))
+            pages_max = first_window_max(late_pages, late_s - self._connect_s)
+            # A later connection may replace one that was too slow, and share its link's queue.
+            self._window.start(late_s, now, WINDOW_PAGES_MIN if self._late_s else pages_max)
             self._late_s = self._late_s or late_s
 
     # ---- Sending
