@@ -19,7 +19,7 @@ import numpy as np
 
 from agent.memory.contents import find_zeros
 from agent.memory.io.guest_memory import VmMemory
-from agent.memory.page_runs import NO_PAGES, Pages, Runs, batches, union
+from agent.memory.page_runs import NO_PAGES, Pages, Runs, batches, no_runs, union
 from agent.migration.dialing import PEER_TIMEOUT_S
 from agent.migration.postcopy import wire
 from agent.migration.postcopy.io.final_scan import FinalScan
@@ -105,7 +105,7 @@ class PageServer:
         self._committed_at = time.monotonic()
 
     def send_late_pages(self, scan: FinalScan) -> Runs:
-        """Run the final scan and send the late pages, now and first on each later connection.
+        """Run the final scan and send the late pages, again on each connection until confirmed.
         Blocks.
 
         Return all pages that the target will be missing. Raises `OSError` if dirty tracking fails.
@@ -178,7 +178,7 @@ class PageServer:
 
     def _silent_s(self, now: float) -> float:
         """Return for how long the target has owed a receipt, its bitmap or its last message."""
-        if self._scheduler.remaining or self._window.awaits_receipt:
+        if (self._scheduler.remaining and not self._is_resuming) or self._window.awaits_receipt:
             return min(self._window.silent_s(now), now - self._heard_at)
         return now - max(self._heard_at, self._committed_at)
 
@@ -245,6 +245,8 @@ class PageServer:
             # A later connection may replace one that was too slow, and share its link's queue.
             self._window.start(late_s, now, WINDOW_PAGES_MIN if self._late_s else pages_max)
             self._late_s = self._late_s or late_s
+            if self._late is not None:  # the target has them, so a later connection needs none
+                self._late = wire.LatePages(no_runs(), no_runs())
 
     # ---- Sending
 
@@ -263,8 +265,13 @@ class PageServer:
             return self._rate_wait_s() * 1000
         return _IDLE_POLL_MS
 
+    @property
+    def _is_resuming(self) -> bool:
+        """On a later connection, the bitmap comes before the receipt that starts the window."""
+        return self._late_s > 0 and not self._window.is_started
+
     def _push_pages(self) -> int:
-        return self._window.allowed_pages(self._push_pages_max)
+        return 0 if self._is_resuming else self._window.allowed_pages(self._push_pages_max)
 
     def _rate_wait_s(self) -> float:
         credit_s = self._fault_credit_s if self._scheduler.has_faults else 0.0

@@ -177,3 +177,24 @@ def test_blocked_sender_gives_up_only_once_the_target_is_silent(monkeypatch):
             socket_options.send_all(here, bytes(PAGES * PAGE_BYTES), 0, lambda: answers.pop(0))
 
     assert answers == []
+
+
+def test_later_connection_sends_only_faulted_pages_until_its_window_has_started():
+    with closing(VmMemory.create("served", PAGES * PAGE_BYTES)) as memory:
+        server = PageServer(A, memory, lambda: False)
+        here, there = socket.socketpair()
+        with here:
+            with there:
+                there.sendall(encode_frame(PageRequest(A, ())))
+            server.serve(here, threading.Event())
+
+        here, there = socket.socketpair()
+        there.settimeout(20)
+        with here, concurrent.futures.ThreadPoolExecutor(1) as pool, there:
+            for part in wire.request_messages(A, all_pages(PAGES)):
+                there.sendall(encode_frame(part))
+            pool.submit(server.serve, here, threading.Event())
+            for page in (300, 100):
+                there.sendall(encode_frame(PageRequest(A, (page,))))
+
+                assert next_batch(there) == [page]
