@@ -97,7 +97,9 @@ def read_kept(folder: Path) -> dict[str, KeptVm]:
     try:
         data = parse_json((folder / RESUME_LIST).read_text(encoding="utf-8"))
         if data["format"] != FORMAT:
-            raise ValueError("unsupported format version")
+            raise ValueError(
+                f"it has version {data['format']}, and this hvlab reads version {FORMAT}"
+            )
         return {fields["guid"]: KeptVm(**fields) for fields in data["vms"]}
     except FileNotFoundError:
         return {}

@@ -83,4 +83,4 @@ def test_snapshot_is_written_as_it_is_read():
 def test_pinned_text_stays_small():
     texts = (path.read_text(encoding="utf-8") for path in HERE.rglob("*.txt"))
 
-    assert sum(text.count("\n") for text in texts) <= 6000
+    assert sum(text.count("\n") for text in texts) <= 6100

@@ -29,6 +29,8 @@ from coordinator.store.io.sqlite import SqliteStore
 from coordinator.store.io.sqlite_check import check_store
 from coordinator.store.upgrade import upgrade_row
 from lab.bench.experiment.saved import read_saved
+from lab.common.errors import LabError
+from lab.deploy.kept_vms import read_kept
 from lab.faults.listing import Listing
 from lab.process.home import read_record as read_lab
 from lab.topology.importing.cluster import import_cluster
@@ -178,6 +180,18 @@ def test_rows_of_version_2_are_read(tmp_path):
     with closing(sqlite3.connect(backup)) as connection:
         assert connection.execute("PRAGMA user_version").fetchone() == (2,)
     check_rows(backup, "upgraded", {"web"}, set())
+
+
+def test_list_of_the_vms_to_resume_is_read_and_a_newer_one_is_refused(tmp_path):
+    folder = unpack_files(tmp_path, "resume.json", release="4dc54e82")
+
+    kept = read_kept(folder)
+
+    assert [vm.is_paused for vm in kept.values()] == [False, True]
+    text = (folder / "resume.json").read_text()
+    (folder / "resume.json").write_text(text.replace('"format": 1', '"format": 2'))
+    with pytest.raises(LabError, match=r"version 2.*version 1"):
+        read_kept(folder)
 
 
 def check_rows(path, cluster, vms, kinds, common=COMMON_ROWS):

@@ -102,6 +102,7 @@ def _assert_same_export(old, new):
     before, now = (
         json.loads((export / f"{export.name}.json").read_text()) for export in (old, new)
     )
+    before.pop("export_id", None)  # each export has its own
     if before["saved"] is None:
         del before["processor"]  # a VM that is off gets its processor from the node that starts it
     assert_kept(leaves(before), leaves(now))

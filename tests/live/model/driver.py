@@ -152,7 +152,7 @@ class Lab:
         """Stop the lab, and keep its logs and LUNs."""
         self.shell.close()
         with contextlib.suppress(AssertionError, IndexError, OSError):
-            await self._batches[1].run("down --keep")
+            await self._batches[1].run("down --keep --power-cut")
         for batch in self._batches:
             await batch.close()
 

@@ -8,7 +8,7 @@ def test_resume_does_not_wait_for_a_vm_that_only_a_paused_or_evicted_node_could_
     with running_lab(tmp_path) as (lab, run):
         run(lab.require("vm create a --memory 1MiB --no-ha --node node1"))
         run(lab.require("node pause node1"))
-        run(lab.require("down --keep"))
+        run(lab.require("down --keep --power-cut"))
         run(lab.up())
 
         assert run(lab.fetch()).vms["a"].state != "Online"

@@ -14,7 +14,7 @@ async def restore(lab, backup):
     """The VMs are those of the backup again. Every ledger stays, whichever VM has had it since."""
     file, promised_vms = backup
     files_before = lab.files
-    await lab.require("down --keep")
+    await lab.require("down --keep --power-cut")
     await lab.require(f"cluster restore {file} --force --name model")
     await lab.up()
     lab.promises.vms, lab.promises.saved = dict(promised_vms), set()
