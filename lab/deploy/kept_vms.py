@@ -132,6 +132,10 @@ def _obstacle(vm: "Vm") -> str:
     """Return why the VM cannot be saved now, or "" if it can."""
     if vm["attempt"] is not None:
         return "is migrating"
+    if vm["storage_move"] is not None and vm["storage_move"]["outcome"] is None:
+        return "is moving its storage"
+    if vm["checkpoint_job"] is not None:
+        return f"has a checkpoint job ({vm['checkpoint_job']})"
     if vm["power_state"] == "Running" or (vm["power_state"] == "Paused" and vm["paused"]):
         return ""
     return f"is {vm['power_state']}"
@@ -142,6 +146,8 @@ async def require_savable(api: Client, folder: Path, dead_nodes: Collection[str]
     try:
         async for _ in Poll(BUSY_TIMEOUT_S):
             running = await _read_running(api, dead_nodes)
+            for cluster in dict.fromkeys(each.cluster for each in running):
+                await _require_quorum(cluster)
             blocked = [each for each in running if _obstacle(each.row)]
             # Only an operator brings back a node, a quorum or a disk.
             if not blocked or any(each.row["power_state"] == "Unknown" for each in blocked):
@@ -159,6 +165,13 @@ async def require_savable(api: Client, folder: Path, dead_nodes: Collection[str]
             f"to end, or end the lab's faults with hvlab fault heal --all{OR_POWER_CUT}"
         )
     await _require_room(folder, [each for each in running if not has_mostly_zeros(each.row)])
+
+
+async def _require_quorum(cluster: Client) -> None:
+    """Without it, the VMs' rows show what the nodes reported last."""
+    row = await cluster.get("/cluster")
+    if row["state"] == "Running" and not row["has_quorum"]:
+        raise CliError(f"cluster {row['name']} has no quorum")
 
 
 async def _require_room(folder: Path, guests: Sequence[_Guest]) -> None:
@@ -239,6 +252,8 @@ async def _save(guest: _Guest) -> str:
 async def _shut_down(guest: _Guest, reason: str, may_refuse: bool) -> str:
     """Have a guest that was not saved write its data to its disks. Return what became of it."""
     not_saved = f"{guest.name} could not be saved ({reason})"
+    if not has_memory(await guest.cluster.vm(guest.name)):  # its node has failed meanwhile
+        return f"{not_saved}: its memory and its unwritten data are lost."
     try:
         if guest.row["paused"]:
             await guest.post("resume")

@@ -291,7 +291,7 @@ def in_guest(cli, command):
 
 
 def restart_lab(cli, accelerator):
-    cli.data("down", "--keep", apart=True)
+    cli.data("down", "--keep", "--power-cut", apart=True)
     cli.env[ACCELERATOR_VARIABLE] = accelerator
     cli.data("up", str(cli.topology), apart=True)
 

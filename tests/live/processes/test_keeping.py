@@ -144,7 +144,20 @@ def test_vm_that_cannot_be_saved_is_shut_down_named_and_started_again(lab):
     assert memory_fates(lab, since).keys() == {"unlucky"}
 
 
+def test_lab_without_quorum_is_not_stopped_while_a_guest_may_still_have_memory(lab):
+    lab.data("fault", "pause", "node1")
+    lab.data("fault", "pause", "node2")
+    wait_for(lambda: lab.data("status")["quorum"]["has_quorum"], lambda has: not has)
+
+    error = lab.data("down", "--keep", code=1)["error"]
+
+    assert error["code"] == "cannot-save"
+    assert "has no quorum" in error["message"]
+    lab.data("fault", "heal", "--all")
+
+
 def test_lab_that_cannot_save_stops_only_with_a_power_cut(lab):
+    wait_for(lambda: lab.data("vm", "show", "shared")["steps"], bool)
     since = newest_event(lab)
     lab.data("fault", "kill", "coordinator")
 

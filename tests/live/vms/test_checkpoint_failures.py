@@ -130,7 +130,7 @@ def test_cancelled_or_interrupted_export_does_not_block_the_next(lab, tmp_path):
     assert not any(tmp_path.iterdir())
 
     begin_export(lab, tmp_path)
-    run(lab, "down --keep")
+    run(lab, "down --keep --power-cut")
     assert not (tmp_path / "slow").exists()
     run(lab, "up")
     wait_for_jobs(lab)
