@@ -40,6 +40,15 @@ TCP_BUFFER_BYTES_MAX = 32 << 20
 QUEUE_S = 0.05
 QUEUE_PACKETS_MIN = 128
 QUEUE_PACKETS_MAX = 1000
+SLOW_RATE_MAX = 200_000
+SLOW_QUEUE_S = 1.0
+SLOW_QUEUE_PACKETS_MIN = 4
+"""A slower class has a queue of this length, counted in bytes.
+
+A stream from before the link slowed still sends packets of 64 KiB. With a limit in packets, they
+would block the class for minutes, even after the stream has been closed.
+"""
+
 DEFAULT_RATE_DIVISOR = 1000
 """A class without a minimum gets the link rate divided by this, since HTB needs a non-zero rate."""
 
@@ -58,6 +67,8 @@ class ShapedClass:
     burst: int
     ceiling_burst: int
     queue_packets: int
+    queue_bytes: int
+    """Replaces `queue_packets`, unless it is 0."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -110,7 +121,7 @@ def shape(
     classes, matches = [], []
     for kind in TrafficClass if queues else (TrafficClass.CLIENT,):
         queue = queues.get(kind.value, Queue())
-        classes.append(_leaf(MINORS[kind], queue, rate, packet=packet, turn=turn))
+        classes.append(_leaf(MINORS[kind], queue, rate, mtu=mtu, turn=turn))
         transport, port = ports_of(kind, ports)
         matches.append(Match(minor=MINORS[kind], transport=transport, port=port))
     first = min(classes, key=lambda leaf: (leaf.prio, -leaf.guaranteed_rate))
@@ -133,7 +144,8 @@ def _burst_bytes(rate: int, packet: int) -> int:
     return max(2 * packet, int(rate * BURST_S))
 
 
-def _leaf(minor: int, queue: Queue, rate: int, *, packet: int, turn: int) -> ShapedClass:
+def _leaf(minor: int, queue: Queue, rate: int, *, mtu: int, turn: int) -> ShapedClass:
+    packet = _packet_bytes(rate, mtu)
     maximum = min(rate, queue.maximum or rate)
     burst = _burst_bytes(maximum, packet)  # that of an unlimited link would let megabytes pass
     floor = burst // BURST_S_MAX + 1
@@ -141,6 +153,9 @@ def _leaf(minor: int, queue: Queue, rate: int, *, packet: int, turn: int) -> Sha
     quantum = (queue.weight or 1) * turn
     # A class that reaches its ceiling loses the rest of its turn, so a whole turn should fit.
     ceiling_burst = max(burst, min(2 * quantum, int(ceiling * QUEUE_S)))
+    queue_bytes = max(
+        int(ceiling * SLOW_QUEUE_S), SLOW_QUEUE_PACKETS_MIN * _packet_bytes(ceiling, mtu)
+    )
     return ShapedClass(
         minor=minor,
         guaranteed_rate=min(ceiling, max(floor, queue.minimum or rate // DEFAULT_RATE_DIVISOR)),
@@ -150,4 +165,5 @@ def _leaf(minor: int, queue: Queue, rate: int, *, packet: int, turn: int) -> Sha
         burst=burst,
         ceiling_burst=ceiling_burst if ceiling < rate else burst,
         queue_packets=max(QUEUE_PACKETS_MIN, min(QUEUE_PACKETS_MAX, int(rate * QUEUE_S / packet))),
+        queue_bytes=queue_bytes if ceiling <= SLOW_RATE_MAX else 0,
     )

@@ -10,6 +10,7 @@ from typing import Any
 
 from pyroute2 import IPRoute
 from pyroute2.netlink.exceptions import NetlinkError
+from pyroute2.netlink.rtnl.tcmsg import plugins as tc_plugins
 
 from lab.net.fabric.shaping import (
     DEFAULT_MINOR,
@@ -39,6 +40,10 @@ ROOT = 0x10000
 
 QUEUE_HANDLE = 0x1000
 NO_IPV6 = ("all", "default")
+
+
+# pyroute2 does not know this queue, whose options are the same.
+tc_plugins.setdefault("bfifo", tc_plugins["pfifo"])
 
 
 def create(plan: Plan) -> None:
@@ -159,7 +164,9 @@ def shape_interface(kernel: Any, index: int, shape: Shape) -> None:
             quantum=leaf.quantum,
         )
         handle = (QUEUE_HANDLE + leaf.minor) << 16
-        kernel.tc("add", "pfifo", index, handle, parent=ROOT + leaf.minor, limit=leaf.queue_packets)
+        kind = "bfifo" if leaf.queue_bytes else "pfifo"
+        limit = leaf.queue_bytes or leaf.queue_packets
+        kernel.tc("add", kind, index, handle, parent=ROOT + leaf.minor, limit=limit)
     for match in shape.matches:
         for keys in _keys(match):
             kernel.tc(

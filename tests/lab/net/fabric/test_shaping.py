@@ -97,3 +97,14 @@ def test_slow_class_on_an_unlimited_link_has_its_own_rate_and_burst():
     htb_class = leaf(shape(RATE_MAX, {"csv": slow}, MTU, DEFAULT_PORTS), TrafficClass.CSV)
     assert htb_class.ceiling == 1000
     assert htb_class.ceiling_burst <= 2 * PACKET_MAX
+
+
+@pytest.mark.parametrize(("rate", "expected"), [(4500, 14_048), (100_000, 100_000), (GBIT, 0)])
+def test_only_a_slow_class_has_a_queue_that_is_limited_in_bytes(rate, expected):
+    queues = {"migration": Queue(maximum=rate)}
+
+    slow_class = leaf(shape(GBIT, queues, MTU, DEFAULT_PORTS), TrafficClass.MIGRATION)
+    (slow_link,) = shape(rate, {}, MTU, DEFAULT_PORTS).classes
+
+    assert slow_class.queue_bytes == expected
+    assert slow_link.queue_bytes == expected
