@@ -1,7 +1,7 @@
 # The tests that CI leaves to `make test-all`, by file. Each repeats a test that CI does run, with another seed,
 # fabric or way of installing. `*` and `?` are wildcards, the last matching pattern decides, and `!` keeps a test in CI.
 #
-# Never list a regression test, a simulated mutant, pinned data, or the only live test of a feature, fault, fabric or client.
+# Never list a regression test, a simulated mutant, a version of a stored format, or the only live test of a feature, fault, fabric or client.
 
 # Most of the seeds. The checks of their coverage need all of them.
 tests/test_seeds.py:
@@ -52,6 +52,29 @@ tests/console/live/test_shown_commands.py:
   - "!test_vm_is_created_started_migrated_and_checkpointed"
 tests/live/manual/test_help_examples.py:
   - test_examples_work[*]
+
+# CI opens each kind of stored data in a live lab as its first and its last release wrote it, which covers every version of
+# each format. tests/compatibility/test_stored.py reads the files of all releases in `make test`.
+tests/compatibility/live/test_stored_in_lab.py:
+  - "*[????????]"
+  - "*[????????-tree]"
+  - "!*[78223b3b*]"
+  - "!test_export_with_checkpoints_*[16d3948d-tree]"
+  - "!test_host_folder_*[c04dfc88]"
+  - "!test_2022_lab_*[16d3948d]"
+  - "!test_etcd_store_*[16d3948d]"
+  - "!test_interrupted_experiment_*[16d3948d]"
+  - "!test_strict_lab_*[f417ab1f]"
+  - "!test_lab_with_active_faults_*[0ae2bef6]"
+  - "!test_saved_*[0ae2bef6]"
+tests/compatibility/live/test_stored_runs.py:
+  - "*"
+  - "!*[1795d60e]"
+  - "!*[78223b3b]"
+tests/compatibility/live/test_edited_lab.py:
+  - "*[50d5ecb5]"
+  - "*[2b6b616a]"
+  - "!test_files_and_the_checkpoint_*[50d5ecb5]"
 
 # Other places for a user's package of the same name.
 tests/live/installation/test_packaging.py:
