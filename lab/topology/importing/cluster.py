@@ -175,6 +175,9 @@ def _convert(
         **_placement_rules(cluster, level, converter.groups, report, has_sites=bool(sites)),
     }
     converter.report_unknown_processors(vms)
+    for name, node in nodes.entries.items():
+        if node.get("numa_spanning") is False:
+            report.add(f"node {name}", "it has one NUMA node in the lab, which a VM may fill")
     data["not_carried_over"] = report.section()
     return {key: value for key, value in data.items() if value}
 

@@ -148,8 +148,6 @@ class Nodes:
             switch: types[switch] for switch in entry["switches"] if types[switch] != "External"
         }
         entry |= report.carry(subject, hardware.settings, SETTINGS)
-        if entry.get("numa_spanning") is False:
-            report.add(subject, "it has one NUMA node in the lab, so a VM may use all its memory")
         entry["migration_networks"] = self._migration_networks(subject, hardware)
         return {key: value for key, value in entry.items() if value not in ("", [], {})}
 
