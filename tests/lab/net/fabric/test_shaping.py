@@ -1,3 +1,5 @@
+import pytest
+
 from lab.net.fabric.layout import DEFAULT_PORTS
 from lab.net.fabric.shaping import (
     BURST_S_MAX,
@@ -101,7 +103,7 @@ def test_slow_class_on_an_unlimited_link_has_its_own_rate_and_burst():
 
 @pytest.mark.parametrize(("rate", "expected"), [(4500, 14_048), (100_000, 100_000), (GBIT, 0)])
 def test_only_a_slow_class_has_a_queue_that_is_limited_in_bytes(rate, expected):
-    queues = {"migration": Queue(maximum=rate)}
+    queues = {"migration": Queue(maximum=f"{rate}B/s")}
 
     slow_class = leaf(shape(GBIT, queues, MTU, DEFAULT_PORTS), TrafficClass.MIGRATION)
     (slow_link,) = shape(rate, {}, MTU, DEFAULT_PORTS).classes
