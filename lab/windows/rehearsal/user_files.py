@@ -58,14 +58,14 @@ class PrivateCopy:
             return thread.submit(in_copy).result()
 
     def changes(self) -> list[FileChange]:
-        found = []
+        changes = []
         for folder, upper in self.uppers.items():
             for file in upper.rglob("*"):
                 original = folder / file.relative_to(upper)
                 if not CACHE_NAMES.intersection(original.parts):
                     with contextlib.suppress(OSError):  # a job of the script may be deleting it
-                        found += _change_of(file, original)
-        return sorted(found, key=lambda change: change.path)
+                        changes += _change_of(file, original)
+        return sorted(changes, key=lambda change: change.path)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

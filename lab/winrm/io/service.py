@@ -94,6 +94,8 @@ class Service:
         if request.shell_id in self._shells:
             raise WsmanFault(FaultKind.INVALID_PARAMETER, f"shell {request.shell_id} exists")
         if len(self._shells) >= SHELLS_MAX:
+            self._close_abandoned()
+        if len(self._shells) >= SHELLS_MAX:
             raise WsmanFault(
                 FaultKind.QUOTA,
                 f"{self._node.name} has {SHELLS_MAX} open shells, which is the limit: close one, "
@@ -110,6 +112,12 @@ class Service:
                 raise
         return responses.created(request, self._url)
 
+    def _close_abandoned(self) -> None:
+        """pywinrm does not close a shell whose command has ended with a fault."""
+        for shell_id, entry in list(self._shells.items()):
+            if entry.shell.has_ended_with_gap and not entry.requests:
+                self._close(shell_id, "its last command met a gap, and the node needs room")
+
     async def _receive(self, shell: Shell, request: requests.Receive, bytes_max: int) -> str:
         # Output leaves the queue only when it can be sent at once. A client that timed out or
         # disconnected before then finds all of it in its next Receive.
@@ -117,6 +125,7 @@ class Service:
         await self._node.until_reachable()
         if output.fault is not None:
             shell.mark_delivered(request.command_id)
+            shell.has_ended_with_gap = True
             raise WsmanFault(output.fault.kind, str(output.fault))
         batch = output.take(bytes_max - responses.RECEIVE_OVERHEAD_BYTES)
         if batch.exit_code is not None:

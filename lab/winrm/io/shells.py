@@ -123,6 +123,9 @@ class Shell(abc.ABC):
         self._changed = asyncio.Event()
         self._waiting_requests = 0
         self._failure: WsmanFault | None = None
+        self.has_ended_with_gap = False
+        """Its latest command has, and its client was told so."""
+
         self._tag = uuid.uuid4().hex
         self._journal = JournalReader(host.logs, "gaps") if host.logs else None
         self._gaps: dict[str, list[Gap]] = {}
@@ -221,6 +224,7 @@ class Shell(abc.ABC):
         if command_id != POOL:
             with contextlib.suppress(OSError):  # a full disk must not stop commands
                 self._pending.setdefault(command_id, self._host.pending / uuid.uuid4().hex).touch()
+        self.has_ended_with_gap = False
         self._outputs[command_id] = Output(divisible=divisible)
         return self._outputs[command_id]
 

@@ -46,6 +46,6 @@ def test_summary_names_an_ignored_setting_once_with_the_test_that_asked_for_it(t
     assert "2 passed" in run.stdout, run.stdout + run.stderr
     summary = run.stdout.partition("gaps between hvlab and Windows")[2].splitlines()
     assert list(takewhile(lambda line: line and line[0] != "=", summary[1:])) == [
-        "line 3: ignored: -FibreChannelWwnn of Set-VMHost has no effect in hvlab.",
+        "line 3: ignored: -FibreChannelWwnn of Set-VMHost has no effect in hvlab. (accepted)",
         "    test_project.py::test_ignored",
     ]

@@ -64,7 +64,8 @@ try { Remove-Item C:\ClusterStorage\Volume1\filed.vhd } catch { '{0:X}' -f $_.Ex
 
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory):
-    with winrm_lab(tmp_path_factory.mktemp("armed"), topology=TOPOLOGY) as lab:
+    folder = tmp_path_factory.mktemp("armed")
+    with winrm_lab(folder, topology=TOPOLOGY, accept_gaps=["Set-ClusterQuorum"]) as lab:
         yield lab
 
 

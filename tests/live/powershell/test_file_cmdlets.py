@@ -268,6 +268,26 @@ def test_refused_request_leaves_a_real_disk_as_it_was(ps, files, export):
     assert ps(r"(Get-VHD C:\Temp\mine.*).Size") == [1 << 20]
 
 
+@pytest.mark.parametrize(
+    "reader",
+    [
+        "Get-Content $disk",
+        "Get-FileHash $disk",
+        "Format-Hex -Path $disk",
+        "Select-String a $disk",
+        r"Compress-Archive $disk C:\Temp\disk.zip -Force",
+        "[IO.File]::ReadAllBytes($disk)",
+        "(Get-Item $disk).OpenRead()",
+    ],
+)
+def test_no_reader_gets_content_for_a_disk(ps, reader):
+    result = ps.run(rf"$disk = '{V1}\parent.vhd'; {reader}")
+
+    assert result.output == []
+    assert result.errors
+    assert "virtual disk file" in [gap["name"] for gap in result.gaps]
+
+
 def test_import_beside_its_export_takes_other_names_and_leaves_the_export_whole(ps, export):
     exported = rf"Get-ChildItem {export} -Recurse -File | Get-FileHash | ForEach-Object Hash"
     before = ps(exported)

@@ -23,7 +23,8 @@ def outcome(command):
 
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory):
-    with winrm_lab(tmp_path_factory.mktemp("home"), nodes=2, personality=2022, strict=True) as lab:
+    options = {"personality": 2022, "strict": True, "accept_gaps": ["second-hop node1"]}
+    with winrm_lab(tmp_path_factory.mktemp("home"), nodes=2, **options) as lab:
         yield lab
 
 

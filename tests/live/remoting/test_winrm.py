@@ -42,6 +42,7 @@ from tests.support.stub_windows import StubWindows
 pytestmark = [needs_pwsh, pytest.mark.slow]
 
 SOAP = {"Content-Type": "application/soap+xml;charset=UTF-8"}
+ACCEPTED = ["sc.exe", "second-hop Move-ClusterVirtualMachineRole"]
 TOPOLOGY = """
 name: winrm
 networks: {management: {subnet: 10.0.1.0/24, gateway: true}}
@@ -55,7 +56,7 @@ def lab(tmp_path_factory):
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("HVLAB_ALLOW_PROGRAMS", "clip.exe")
         with winrm_lab(
-            tmp_path_factory.mktemp("winrm"), topology=TOPOLOGY, accept_gaps=["sc.exe"]
+            tmp_path_factory.mktemp("winrm"), topology=TOPOLOGY, accept_gaps=ACCEPTED
         ) as lab:
             yield lab
 

@@ -28,7 +28,12 @@ public sealed class Service(string name, object rights = null)
     public object ErrorControl { get => Value("ErrorControl", "Normal"); set => Refuse(); }
     public object ServiceSidInfo { get => Value("ServiceSidInfo", "None"); set => Refuse(); }
     public object Account { get => new NTAccount(@"NT AUTHORITY\SYSTEM"); set => Refuse(); }
-    public object FailureActions { get => new { Actions = Array.Empty<object>() }; set => Refuse(); }
+    public object FailureActions
+    {
+        get => new { Actions = Array.Empty<object>(), Command = (string)null, RebootMsg = (string)null, ResetPeriod = (uint?)null };
+        set => Refuse();
+    }
+
     public bool FailureActionsOnNonCrashFailures { get => false; set => Refuse(); }
     public List<string> DependentOn { get => []; set => Refuse(); }
     public List<string> RequiredPrivileges { get => []; set => Refuse(); }
