@@ -17,7 +17,7 @@ jobs:
       - uses: actions/checkout@v5
       - name: Install qemu-img, which exports and imports VHDX files
         run: sudo apt-get update && sudo apt-get install -y --no-install-recommends qemu-utils
-      - name: Allow user namespaces, with which a rehearsal cuts the network
+      - name: Allow user namespaces, with which a rehearsal spares your files and cuts the network
         run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - run: pipx install "$HVLAB_SOURCE"
       - run: >

@@ -231,7 +231,8 @@ async def assert_kill_leaves_no_process(argv, folder, *, is_server_dead=False):
         return with_variable("OF_THE_RUN", lambda value: value == str(folder))
 
     async def is_lab_running():
-        return (folder / "running").exists() or None
+        in_rehearsal = any(folder.glob("home/rehearsals/*/running"))
+        return (folder / "running").exists() or in_rehearsal or None
 
     async def is_all_gone():
         return not processes() or None
@@ -264,7 +265,7 @@ async def test_killed_test_run_leaves_no_process_even_if_its_server_has_died(tmp
 @needs_pwsh
 async def test_killed_rehearsal_leaves_no_process(tmp_path):
     script = tmp_path / "hang.ps1"
-    script.write_text(f"sh -c 'setsid sleep 900 & touch {tmp_path}/running; sleep 900'")
+    script.write_text("sh -c 'setsid sleep 900 & touch $HVLAB_HOME/running; sleep 900'")
     topology = ROOT / "tests/lab/windows/rehearsal/live/lab.yaml"
     argv = [sys.executable, "-m", "lab", "rehearse", script, "--topology", topology]
 

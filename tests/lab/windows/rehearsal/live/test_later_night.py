@@ -40,6 +40,7 @@ def report(tmp_path_factory):
     script = folder / "it's nightly.ps1"
     script.write_text(SCRIPT)
     options = [f"--topology={cli.topology}", "--json", "--case=clean", "--no-strict"]
+    options += ["--accept=gap@??=it runs in PowerShell 7"]
     options += ["--function=Save-Guests", "--answer=yes", "--", "-Label", "it's $late"]
     argv = cli.argv("rehearse", str(script), *options)
     result = subprocess.run(
@@ -65,6 +66,6 @@ def test_only_the_branch_that_no_night_took_never_ran(report):
     assert lines == {"Stop-VM": 2, "Remove-Item": 2}
 
 
-def test_syntax_of_powershell_7_is_a_warning_in_a_lab_that_is_not_strict(report):
+def test_syntax_of_powershell_7_is_a_gap_also_in_a_lab_that_is_not_strict(report):
     assert "nightly.ps1:10: powershell-7" in "\n".join(report["notes"])
-    assert report["gaps"] == []
+    assert [gap["name"] for gap in report["gaps"]] == ["??"]
