@@ -1,4 +1,4 @@
-"""A DNS server (RFC 1035) that knows the names of the lab's Linux VMs, and no others."""
+"""A DNS server (RFC 1035) that knows the lab's Linux VMs, by name and by address, and no others."""
 
 import struct
 from collections.abc import Callable
@@ -16,15 +16,21 @@ _RESPONSE = 0x8480
 _RECURSION_DESIRED = 0x0100
 _NO_SUCH_NAME = 3
 _ADDRESS_TYPE_AND_CLASS = b"\0\1\0\1"
-_RECORD = b"\xc0\x0c" + _ADDRESS_TYPE_AND_CLASS + struct.pack(">IH", 5, 4)
-"""For the question's name, valid for five seconds, with four bytes of data."""
+_POINTER_TYPE_AND_CLASS = b"\0\x0c\0\1"
+_REVERSE_ZONE = [b"in-addr", b"arpa"]
+_QUESTION_NAME = b"\xc0\x0c"
+_TIME_TO_LIVE_S = 5
 
 
 def is_query(frame: bytes, server: IPv4Address) -> bool:
     return is_to_port(frame, PORT) and frame[30:34] == server.packed
 
 
-def reply_to(frame: bytes, look_up: Callable[[str], IPv4Address | None]) -> bytes | None:
+def reply_to(
+    frame: bytes,
+    look_up: Callable[[str], IPv4Address | None],
+    name_of: Callable[[str], str | None],
+) -> bytes | None:
     """Return the frame that answers a query, or None if that is malformed."""
     query = frame[PAYLOAD_AT:][:512]
     labels = []
@@ -38,12 +44,20 @@ def reply_to(frame: bytes, look_up: Callable[[str], IPv4Address | None]) -> byte
     query_id, asked_flags, _, _ = _HEADER.unpack_from(query)
     question = query[_HEADER.size : end]
     flags = _RESPONSE | (asked_flags & _RECURSION_DESIRED)
+    data = None
+    if [label.lower() for label in labels[4:]] == _REVERSE_ZONE:
+        kind = _POINTER_TYPE_AND_CLASS
+        if name := name_of(b".".join(reversed(labels[:4])).decode(errors="replace")):
+            data = bytes([len(name)]) + name.encode("ascii") + b"\0"
+    else:
+        kind = _ADDRESS_TYPE_AND_CLASS
+        if address := look_up(b".".join(labels).decode(errors="replace")):
+            data = address.packed
     answer = b""
-    address = look_up(b".".join(labels).decode(errors="replace"))
-    if address is None:
+    if data is None:
         flags |= _NO_SUCH_NAME
-    elif question.endswith(_ADDRESS_TYPE_AND_CLASS):
-        answer = _RECORD + address.packed
+    elif question.endswith(kind):
+        answer = _QUESTION_NAME + kind + struct.pack(">IH", _TIME_TO_LIVE_S, len(data)) + data
     return udp_frame(
         _HEADER.pack(query_id, flags, 1, bool(answer)) + question + answer,
         source=(frame[30:34], PORT),

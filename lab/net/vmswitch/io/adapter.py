@@ -107,7 +107,8 @@ class AdapterPort(GuestPort):
             return
         if self._has_address and vlan == plug.vlan.id and dns.is_query(frame, segment.server):
             takes_outer = self.addresses.announced == self.addresses.outer
-            if reply := dns.reply_to(frame, partial(segment.look_up, takes_outer=takes_outer)):
+            look_up = partial(segment.look_up, takes_outer=takes_outer)
+            if reply := dns.reply_to(frame, look_up, segment.name_of):
                 self.deliver([reply])
             return
         if source != self.mac and not plug.may_spoof:

@@ -16,7 +16,7 @@ class ClientPort(AdapterPort):
     def on_output(self, payload: bytes) -> None:
         if not dns.is_query(payload, _NAME_SERVER):
             super().on_output(payload)
-        elif reply := dns.reply_to(payload, self._segment.look_up):
+        elif reply := dns.reply_to(payload, self._segment.look_up, self._segment.name_of):
             self.deliver([reply])
 
     def on_detached(self) -> None:

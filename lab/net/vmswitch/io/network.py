@@ -125,6 +125,13 @@ class Segment:
         port = self.ports.get((address, 0))
         return port.addresses.announced if port and takes_outer else guest_address(address)
 
+    def name_of(self, asked: str) -> str | None:
+        """Return the host name of the guest or client that has this address, in either form."""
+        for name, address in self._addresses.items():
+            if asked in (address, str(guest_address(address))):
+                return host_label(name)
+        return None
+
     def settings(self, address: str, name: str) -> dhcp.GuestSettings:
         interface = IPv4Interface((guest_address(address), self.guest_subnet.prefixlen))
         outer_address = address if self.is_forwarded else ""

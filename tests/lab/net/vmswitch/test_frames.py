@@ -78,7 +78,8 @@ def test_vm_name_becomes_valid_host_name(name, label):
 
 
 def dns_frame(name, kind):
-    question = bytes((len(name),)) + name + struct.pack(">xHH", kind, 1)
+    labels = b"".join(bytes((len(label),)) + label for label in name.split(b"."))
+    question = labels + struct.pack(">xHH", kind, 1)
     return ip_frame("10.0.1.5") + struct.pack(">HH4xHHH6x", 999, 53, 7, 0x100, 1) + question
 
 
@@ -86,12 +87,27 @@ def dns_frame(name, kind):
     ("name", "kind", "code", "answers"), [(b"db", 1, 0, 1), (b"db", 28, 0, 0), (b"other", 1, 3, 0)]
 )
 def test_dns_has_only_the_ipv4_addresses_of_vms(name, kind, code, answers):
-    reply = dns.reply_to(dns_frame(name, kind), {"db": SUBNET[9]}.get)
+    reply = dns.reply_to(dns_frame(name, kind), {"db": SUBNET[9]}.get, {}.get)
     assert reply[45] & 0xF == code
     assert reply[49] == answers
     assert reply.endswith(SUBNET[9].packed) is bool(answers)
 
 
+@pytest.mark.parametrize(
+    ("name", "code", "answers"),
+    [
+        (b"9.1.0.10.in-addr.arpa", 0, 1),
+        (b"9.1.0.10.IN-ADDR.ARPA", 0, 1),
+        (b"8.1.0.10.in-addr.arpa", 3, 0),
+    ],
+)
+def test_dns_has_the_name_of_an_address(name, code, answers):
+    reply = dns.reply_to(dns_frame(name, 12), {}.get, {"10.0.1.9": "db"}.get)
+    assert reply[45] & 0xF == code
+    assert reply[49] == answers
+    assert reply.endswith(b"\0\4\2db\0") is bool(answers)
+
+
 def test_truncated_dns_query_gets_no_answer():
     frame = dns_frame(b"db", 1)
-    assert not any(dns.reply_to(frame[:length], {}.get) for length in range(len(frame)))
+    assert not any(dns.reply_to(frame[:length], {}.get, {}.get) for length in range(len(frame)))
