@@ -7,7 +7,9 @@ mount -t devtmpfs devtmpfs /dev
 mkdir /dev/pts
 mount -t devpts devpts /dev/pts
 
-echo linux >/proc/sys/kernel/hostname
+# A container image's program may start before DHCP has answered, and keeps the name that it reads.
+echo "${hvlab_name:-linux}" >/proc/sys/kernel/hostname
+echo "${hvlab_name:-linux}" >/etc/hostname
 echo 1 >/proc/sys/vm/overcommit_memory
 
 # The file names start with a number, which puts each module after those that it needs.

@@ -255,6 +255,7 @@ async def test_boot_keeps_the_faults_and_a_synced_write_to_a_file(lab):
 
     assert_moved(first, await offset_range(lab, app_time), -3600)
     assert (await lab.exec("app", "/busybox cat /app.conf")).stdout == "changed\n"
+    assert "hvlab_name=app" in (await lab.ssh("app", "cat /proc/cmdline")).stdout.split()
     stack = ["/busybox", "grep", "stack", "/proc/self/maps"]
     assert (await lab.exec("app", stack)).stdout != (await lab.exec("app", stack)).stdout
 

@@ -20,6 +20,7 @@ class ProgramSettings(Device):
 
     def __init__(self, context: DeviceContext) -> None:
         self._spec = context.config.spec
+        self._host_name = host_label(context.config.name)
         self._fds: dict[str, int] = {}
         program = self._spec.program
         files = self._spec.program_files
@@ -31,7 +32,7 @@ class ProgramSettings(Device):
                 f"The Linux guest image in {image.folder} is too old to run this container image: "
                 "run hvlab image build --force."
             )
-        self._add(_PROGRAM, runtime_config(program, host_label(context.config.name), files))
+        self._add(_PROGRAM, runtime_config(program, self._host_name, files))
         if files:
             self._add(_FILES, files_archive(program, files))
 
@@ -52,6 +53,7 @@ class ProgramSettings(Device):
             words.append("hvlab_ports=" + ",".join(str(port.guest) for port in spec.ports))
         if spec.program is not None:
             words.append(f"hvlab_stop_signal={spec.program.stop_signal}")
+            words.append(f"hvlab_name={self._host_name}")
             words.append("ipv6.disable=0")  # many servers fail if they cannot listen on [::]
             if spec.address:
                 words.append("hvlab_dhcp=1")
