@@ -6,7 +6,7 @@ import os
 import socket
 import struct
 import tempfile
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 
 CLONE_NEWNS, CLONE_NEWUSER, CLONE_NEWNET = 0x00020000, 0x10000000, 0x40000000
@@ -18,10 +18,13 @@ REMEDY = (
 )
 
 _MS_BIND, _MS_REC, _MS_SLAVE = 0x1000, 0x4000, 0x80000
+_MNT_DETACH = 2
 _SIOCSIFFLAGS, _IFF_UP = 0x8914, 0x1
 _CAPABILITY_VERSION_3 = 0x20080522
 _PR_SET_KEEPCAPS = 8
 _PR_CAP_AMBIENT, _PR_CAP_AMBIENT_RAISE = 47, 2
+_ETC = Path("/etc")
+_HOST_ETC = ".host"
 _NAME_CACHE_SOCKET = Path("/var/run/nscd/socket")
 
 _libc = ctypes.CDLL(None, use_errno=True)
@@ -59,28 +62,57 @@ def enable_loopback() -> None:
 def use_name_server(server: str, own_address: str) -> None:
     """Let only `server` resolve names. The process must have a mount namespace of its own."""
     _check(_libc.mount(None, b"/", None, _MS_REC | _MS_SLAVE, None))  # or the host would see it
-    _cover("/etc/resolv.conf", f"nameserver {server}\n")
-    _cover("/etc/hosts", f"127.0.0.1 localhost\n{own_address} {socket.gethostname()}\n")
+    files = {
+        "resolv.conf": f"nameserver {server}\n",
+        "hosts": f"127.0.0.1 localhost\n{own_address} {socket.gethostname()}\n",
+    }
     # systemd-resolved, Avahi and nscd answer through sockets, which no namespace hides.
-    if (switch := Path("/etc/nsswitch.conf")).exists():
+    if (switch := _ETC / "nsswitch.conf").exists():
         lines = switch.read_text(encoding="utf-8").splitlines()
         others = [line for line in lines if not line.startswith("hosts:")]
-        _cover(str(switch), "\n".join([*others, "hosts: files dns", ""]))
+        files[switch.name] = "\n".join([*others, "hosts: files dns", ""])
+    _replace_in_etc(files)
     if _NAME_CACHE_SOCKET.exists():
-        _cover(str(_NAME_CACHE_SOCKET), "")
+        _bind(Path(os.devnull), _NAME_CACHE_SOCKET)
 
 
-def _cover(path: str, text: str) -> None:
-    """The file is on a tmpfs of its own, because nothing can be mounted over a deleted file."""
-    with tempfile.TemporaryDirectory() as folder:
-        _check(_libc.mount(b"hvlab", os.fsencode(folder), b"tmpfs", 0, None), folder)
+def _replace_in_etc(files: Mapping[str, str]) -> None:
+    """Put a tmpfs on /etc that has these files, and refers to the host's for all others.
+
+    A mount on a single file would not last: Linux drops it when the host renames another file to
+    that name, as systemd-resolved and NetworkManager do at each change of a network.
+    """
+    with tempfile.TemporaryDirectory() as name:
+        own = Path(name)
+        _check(_libc.mount(b"hvlab", os.fsencode(own), b"tmpfs", 0, b"mode=755"), name)
         try:
-            file = Path(folder, "file")
-            file.write_text(text, encoding="utf-8")
-            file.chmod(0o444)
-            _check(_libc.mount(os.fsencode(file), path.encode(), None, _MS_BIND, None), path)
+            (own / _HOST_ETC).mkdir()
+            _bind(_ETC, own / _HOST_ETC)
+            for entry in _ETC.iterdir():
+                if entry.name not in (*files, _HOST_ETC):
+                    _refer_to(entry, own / entry.name)
+            for file, text in files.items():
+                (own / file).write_text(text, encoding="utf-8")
+                (own / file).chmod(0o444)
+            _bind(own, _ETC)
         finally:
-            _libc.umount(os.fsencode(folder))
+            _libc.umount2(os.fsencode(own), _MNT_DETACH)
+
+
+def _refer_to(original: Path, reference: Path) -> None:
+    """A folder is mounted, so that the relative links in it keep their meaning."""
+    if original.is_symlink():
+        reference.symlink_to(original.readlink())
+    elif original.is_dir():
+        reference.mkdir()
+        _bind(original, reference)
+    else:
+        reference.symlink_to(Path(_HOST_ETC, original.name))
+
+
+def _bind(source: Path, target: Path) -> None:
+    flags = _MS_BIND | _MS_REC
+    _check(_libc.mount(os.fsencode(source), os.fsencode(target), None, flags, None), str(target))
 
 
 def become_user(user: int, group: int) -> None:
