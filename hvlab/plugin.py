@@ -87,11 +87,14 @@ def _may_have_labs() -> bool:
 @hook_wrapper
 def pytest_fixture_setup(request: pytest.FixtureRequest) -> Generator[None, object, object]:
     before = {}
-    if _may_have_labs():
-        from hvlab._plugin.lab_uses import holdings_by_lab
+    with contextlib.ExitStack() as stack:
+        if _may_have_labs():
+            from hvlab._plugin.failed_set_up import keeping_evidence
+            from hvlab._plugin.lab_uses import holdings_by_lab
 
-        before = holdings_by_lab()
-    value = yield
+            before = holdings_by_lab()
+            stack.enter_context(keeping_evidence(request))
+        value = yield
     if _may_have_labs():
         from hvlab._plugin.lab_uses import after_fixture
 

@@ -65,6 +65,7 @@ MAY_IMPORT_TESTS = {"tests/coordinator/store/io/test_etcd.py"}
 # pytest loads the plugin, and a benchmark says which package it lacks.
 PYTEST_PLUGIN = (
     "hvlab/plugin.py",
+    "hvlab/_plugin/failed_set_up.py",
     "hvlab/_plugin/fixtures.py",
     "hvlab/_plugin/lab_uses.py",
     "hvlab/_plugin/own_network.py",

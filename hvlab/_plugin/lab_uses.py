@@ -75,8 +75,12 @@ def after_fixture(request: pytest.FixtureRequest, before: dict[Lifetime, Holding
             lab.clients.shared |= set(lab.clients.all) - earlier.clients
         if lab not in before and lab not in fixtures:
             fixtures[lab] = request.fixturename or ""
-            with contextlib.suppress(pytest.FixtureLookupError):  # -p no:tmpdir
-                request.config.stash[FOLDERS] = request.getfixturevalue("tmp_path_factory")
+            remember_folders(request)
+
+
+def remember_folders(request: pytest.FixtureRequest) -> None:
+    with contextlib.suppress(pytest.FixtureLookupError):  # -p no:tmpdir
+        request.config.stash[FOLDERS] = request.getfixturevalue("tmp_path_factory")
 
 
 def new_folder(config: pytest.Config, name: str) -> Path:

@@ -23,6 +23,9 @@ __tracebackhide__ = is_expected
 FAILED = pytest.StashKey[bool]()
 SEEN_LINES = pytest.StashKey[set[str]]()
 GAP_READERS = pytest.StashKey[dict[Path, JournalReader]]()
+PENDING_SECTIONS = pytest.StashKey[list[tuple[str, str]]]()
+"""Those of labs that have stopped with their failed fixture."""
+
 SETTING_IGNORED = 9160
 LOG_FIELD = re.compile(r'(\w+)=("(?:[^"\\]|\\.)*"|\S*)')
 
@@ -67,13 +70,15 @@ def extend_report(item: pytest.Item, report: pytest.TestReport) -> None:
 def attach_logs(item: pytest.Item, report: pytest.TestReport) -> None:
     """Add what happened in the labs to the report of a failed test or subtest."""
     item.stash[FAILED] = True
+    report.sections += item.config.stash.get(PENDING_SECTIONS, [])
+    item.config.stash[PENDING_SECTIONS] = []
     labs = labs_of(item)
     labs_with_logs = _with_logs(labs)
     for lab in labs:
         if lab.connection.is_external or lab in labs_with_logs:
             report.sections.extend(sections(lab))
     for lab in labs_with_logs:
-        saved = _save_logs(lab, new_folder(item.config, lab.connection.name))
+        saved = save_logs(lab, new_folder(item.config, lab.connection.name))
         report.sections.append((f"logs of {lab.connection.name}", f"saved in {saved}"))
 
 
@@ -96,7 +101,7 @@ def _end_checks(labs: list[Lifetime], report: pytest.TestReport) -> None:
         report.longrepr = "\n".join(["The test was skipped, but before that:", *lines])
 
 
-def _save_logs(lab: Lifetime, folder: Path) -> Path:
+def save_logs(lab: Lifetime, folder: Path) -> Path:
     lab.connection.fetch_logs()
     saved = shutil.copytree(lab.connection.logs, folder / "logs")
     for number, (_, transcript) in enumerate(lab.transcripts, start=1):

@@ -18,7 +18,7 @@ from hvlab._shared import in_thread
 from hvlab.errors import Refused, is_expected
 from hvlab.lab._faults import LabFaults
 from hvlab.lab._guests import LabGuests
-from hvlab.lab._lifetime import OPEN, Lifetime
+from hvlab.lab._lifetime import FAILURE_LISTENERS, OPEN, Lifetime
 from hvlab.lab._scripts import LabScripts
 from hvlab.lab._vms import LabVms
 from hvlab.named_clients import LabClients
@@ -102,6 +102,9 @@ class Lab(LabVms, LabFaults, LabGuests, LabScripts):
                 self._lifetime.judge_rest()
             elif isinstance(error, Exception):
                 self._lifetime.add_violations(error)
+            if error is not None and not isinstance(error, KeyboardInterrupt | GeneratorExit):
+                for listener in FAILURE_LISTENERS[-1:]:
+                    listener(self._lifetime)
         finally:
             try:
                 if self._connection.is_external:

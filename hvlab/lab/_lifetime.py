@@ -8,7 +8,7 @@ import asyncio
 import contextlib
 import time
 from collections import deque
-from collections.abc import Coroutine, Mapping, Sequence
+from collections.abc import Callable, Coroutine, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
@@ -42,6 +42,9 @@ POLL_INTERVAL_S = 0.05
 
 OPEN: list["Lifetime"] = []
 """The lifetimes of this process's running labs."""
+
+FAILURE_LISTENERS: list[Callable[["Lifetime"], None]] = []
+"""The last of them is called before a lab stops because the code that uses it has failed."""
 
 
 class Lifetime:

@@ -55,6 +55,17 @@ async def test_heals_while_a_vm_cannot_start(app):
     await (await app.lab.fault("kill", "node1")).heal()
 
 
+@pytest.fixture
+def unformed():
+    with Lab(nodes=1) as lab:
+        asyncio.run(lab.create_vm("never-ready", "4MiB"))
+        raise RuntimeError("the cluster did not form")
+
+
+def test_has_a_fixture_that_fails(unformed):
+    pass
+
+
 async def test_has_the_fault_of_its_fixture(app):
     assert len(await app.lab.faults()) == 1
 """
@@ -104,8 +115,14 @@ def test_warning_of_a_heal_is_listed_with_its_test(report):
     assert re.search(r"tied to run.*\n +test_it.py::test_heals_while_a_vm_cannot_start", listed)
 
 
+def test_fixture_that_fails_has_the_time_line_of_its_lab(report):
+    error = report.partition("ERROR at setup of test_has_a_fixture_that_fails")[2]
+
+    assert re.search(r"time line of .*never-ready.*saved in", error.partition("\n=")[0], re.DOTALL)
+
+
 def test_logs_of_each_failed_test_are_saved(report):
     folders = re.findall(r"^saved in (.*)", report, re.MULTILINE)
 
-    assert len(folders) == 2
+    assert len(folders) == 3
     assert all((Path(folder) / "node1.log").exists() for folder in folders)
