@@ -155,8 +155,8 @@ async def require_savable(api: Client, folder: Path, dead_nodes: Collection[str]
     except CliError as error:
         raise CannotSave(
             f"nothing was stopped, because the cluster cannot be asked to save its VMs "
-            f"({str(error).rstrip('.')}). Bring it back with hvlab fault heal --all or "
-            f"{advise('up --name', folder.name)}{OR_POWER_CUT}"
+            f"({str(error).rstrip('.')}). Bring it back with "
+            f"{advise('up --name', folder.name)} or {advise('fault heal --all')}{OR_POWER_CUT}"
         ) from error
     if blocked:
         states = ", ".join(f"{each.name} {_obstacle(each.row)}" for each in blocked)
