@@ -10,6 +10,7 @@ from hvlab.named_clients import NamedClient
 from hvlab.remoting import (
     CommandFailed,
     CommandResult,
+    CommandTimedOut,
     ErrorRecord,
     ScriptFailed,
     ScriptResult,
@@ -40,6 +41,7 @@ __all__ = [
     "ClusterState",
     "CommandFailed",
     "CommandResult",
+    "CommandTimedOut",
     "DiskIo",
     "Disruption",
     "Drain",

@@ -3,7 +3,6 @@
 import asyncio
 import contextlib
 import os
-import shlex
 import signal
 import subprocess
 import sys
@@ -12,8 +11,9 @@ from collections.abc import Callable, Sequence
 from typing import IO, ClassVar, Self
 
 from hvlab._shared import ClientEntry, Command, Site, child_environment, client_command, in_thread
-from hvlab.errors import Inconclusive, Refused, is_expected
-from hvlab.remoting import CommandFailed, CommandResult
+from hvlab.errors import Refused, is_expected
+from hvlab.io.command_words import split_command
+from hvlab.remoting import CommandFailed, CommandResult, CommandTimedOut
 
 __tracebackhide__ = is_expected
 
@@ -68,7 +68,7 @@ class NamedClient:
         monitor = subprocess.Popen(app.command("redis-cli -h db1 monitor"))
         ```
         """
-        given = shlex.split(program) if isinstance(program, str) else program
+        given = split_command(program) if isinstance(program, str) else program
         words = [os.fsdecode(word) for word in given]
         if not words:
             raise ValueError(f"invalid command {program!r}: expected a program's name")
@@ -81,14 +81,17 @@ class NamedClient:
     ) -> CommandResult:
         """Run a program as this client, in the test's folder, and return its output.
 
-        A `str` is split into words, and no shell expands it. With `check`, an exit code other than
-        0 raises `CommandFailed`. After `within_s`, it is stopped, with `Inconclusive`.
+        A `str` is split into words. No shell runs it, so pipes, redirections and variables are
+        refused. With `check`, an exit code other than 0 raises `CommandFailed`. After `within_s`,
+        the program is stopped with `CommandTimedOut`, which has its output.
 
         ```python
         assert (await app.run("redis-cli -h db1 ping")).stdout.strip() == "PONG"
         ```
         """
-        result = await _run(self.command(program), input, within_s)
+        result, is_timed_out = await _run(self.command(program), input, within_s)
+        if is_timed_out:
+            raise CommandTimedOut(f"{program!r} of client {self.name}", within_s, result)
         if check and result.exit_code:
             raise CommandFailed(result)
         return result
@@ -157,8 +160,11 @@ class LabClients:
         self.end_test()
 
 
-async def _run(argv: Sequence[str], text: str, within_s: float) -> CommandResult:
-    """The output goes to files, because a daemon that the program leaves would keep a pipe open."""
+async def _run(argv: Sequence[str], text: str, within_s: float) -> tuple[CommandResult, bool]:
+    """Return the result, and whether the program was stopped after `within_s`.
+
+    The output goes to files, because a daemon that the program leaves would keep a pipe open.
+    """
     with contextlib.ExitStack() as opened:
         stdin, stdout, stderr = (opened.enter_context(tempfile.TemporaryFile()) for _ in range(3))
         stdin.write(text.encode())
@@ -166,15 +172,18 @@ async def _run(argv: Sequence[str], text: str, within_s: float) -> CommandResult
         process = subprocess.Popen(  # noqa: ASYNC220
             argv, stdin=stdin, stdout=stdout, stderr=stderr, start_new_session=True
         )
+        is_timed_out = False
         try:
-            code = await asyncio.wait_for(in_thread(process.wait), within_s)
-        except BaseException as error:
-            _stop(process)
-            if isinstance(error, TimeoutError):
-                raise Inconclusive(f"the program was stopped after {within_s:g} s") from None
-            raise
+            await asyncio.wait_for(in_thread(process.wait), within_s)
+        except TimeoutError:
+            is_timed_out = True
+        finally:
+            if process.returncode is None:
+                await in_thread(lambda: _stop(process))
+        code = process.returncode
         exit_code = code if code >= 0 else 128 - code
-        return CommandResult(stdout=_read(stdout), stderr=_read(stderr), exit_code=exit_code)
+        result = CommandResult(stdout=_read(stdout), stderr=_read(stderr), exit_code=exit_code)
+        return result, is_timed_out
 
 
 def _stop(process: "subprocess.Popen[bytes]") -> None:

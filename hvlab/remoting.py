@@ -5,7 +5,10 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from hvlab._shared import Gap
-from hvlab.errors import LabError
+from hvlab.errors import Inconclusive, LabError
+
+TIMED_OUT_LINES = 20
+LINE_LENGTH_MAX = 500
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -123,4 +126,22 @@ class CommandFailed(LabError):
         super().__init__(
             f"the command exited with code {result.exit_code}{detail}", "command-failed"
         )
+        self.result = result
+
+
+class CommandTimedOut(Inconclusive):
+    """A client's program was stopped after its time. `result` has what it had printed.
+
+    ```python
+    with pytest.raises(CommandTimedOut) as stopped:
+        await app.run(["./write-until-cut"], within_s=10)
+    acknowledged = stopped.value.result.stdout.splitlines()
+    ```
+    """
+
+    def __init__(self, program: str, within_s: float, result: CommandResult) -> None:
+        output = (result.stdout + result.stderr).splitlines()[-TIMED_OUT_LINES:]
+        shown = "".join(f"\n  {line[:LINE_LENGTH_MAX]}" for line in output)
+        ending = f". Its last output:{shown}" if shown else ", and had printed nothing"
+        super().__init__(f"{program} was stopped after {within_s:g} s{ending}")
         self.result = result

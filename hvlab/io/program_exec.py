@@ -5,6 +5,7 @@ import shlex
 from collections.abc import Sequence
 
 from hvlab.errors import Inconclusive, Refused, is_expected
+from hvlab.io.command_words import split_command
 from hvlab.io.ssh import run_ssh
 from hvlab.remoting import CommandResult
 
@@ -36,7 +37,7 @@ rm /run/exec-$$
 
 def exec_script(command: str | Sequence[str]) -> str:
     """Return the script for `run_in_program`. Raises ValueError or TypeError."""
-    words = shlex.split(command) if isinstance(command, str) else list(command)
+    words = split_command(command) if isinstance(command, str) else list(command)
     if not all(isinstance(word, str) for word in words):
         raise TypeError(f"invalid command {command!r}: expected a string, or a list of strings")
     if not words or not words[0] or "\0" in "".join(words):

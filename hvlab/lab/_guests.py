@@ -45,8 +45,8 @@ class LabGuests(LabBase):
     ) -> CommandResult:
         """Run a command of a VM's container image, once its program has started.
 
-        It has the program's user, folder and environment. A `str` is split into words, and no shell
-        expands it. `check` and `within_s` are as in `ssh`.
+        It has the program's user, folder and environment. A `str` is split into words, and a
+        shell's syntax is refused. `check` and `within_s` are as in `ssh`.
 
         ```python
         assert (await lab.exec("db", ["psql", "-Atc", "select 1"])).stdout.strip() == "1"

@@ -1,5 +1,6 @@
 """The tests that `test_named_clients.py` runs as a user's project."""
 
+import asyncio
 import os
 import signal
 import subprocess
@@ -9,7 +10,7 @@ import psutil
 import pytest
 import pytest_asyncio
 
-from hvlab import CommandFailed, Inconclusive, Lab, Refused
+from hvlab import CommandFailed, CommandTimedOut, Inconclusive, Lab, Refused
 
 TOPOLOGY = """\
 name: clients
@@ -98,6 +99,29 @@ async def test_client_has_ended_with_its_test_unless_a_fixture_has_it(lab, lasti
     assert await reaches(lasting, "db1")
     with pytest.raises(Refused, match="running client 'app'"):
         await lab.fault("isolate", "app")
+
+
+async def test_address_resolves_back_to_its_name(lab, lasting):
+    address = (await lasting.run("getent hosts db1")).stdout.split()[0]
+
+    assert (await lasting.run(["getent", "hosts", address])).stdout.split() == [address, "db1"]
+    assert "name = lasting" in (await lab.ssh("db1", f"nslookup {lasting.address}")).stdout
+
+
+async def test_program_that_is_stopped_keeps_its_output_while_the_loop_runs(lab, lasting, tmp_path):
+    """The program ends only once the test's event loop has seen it get SIGTERM."""
+    asked = tmp_path / "asked"
+    answered = tmp_path / "answered"
+    on_stop = f"touch {asked}; until [ -e {answered} ]; do sleep 0.05; done; echo ended; exit"
+    script = f"trap '{on_stop}' TERM; echo acknowledged; sleep 600 & wait"
+    running = asyncio.create_task(lasting.run(["sh", "-c", script], within_s=3))
+    await lab.expect(lambda _: asked.exists())
+    answered.touch()
+
+    with pytest.raises(CommandTimedOut, match=r"(?s)client lasting.*acknowledged") as stopped:
+        await running
+
+    assert stopped.value.result.stdout == "acknowledged\nended\n"
 
 
 async def test_client_has_no_route_out_of_the_lab(lasting):
