@@ -7,6 +7,8 @@ namespace Hvlab.Windows;
 /// <summary>Does to a virtual disk what a script does to its placeholder. The coordinator decides whether the disk is in use.</summary>
 sealed class DiskFiles : DriveFilter
 {
+    public const string GapName = "virtual disk file";
+
     const int SharingViolation = unchecked((int)0x80070020), DiskFull = unchecked((int)0x80070070), NotSupported = unchecked((int)0x80070032);
     const int NotReady = unchecked((int)0x80070015);
 
@@ -245,7 +247,7 @@ sealed class DiskFiles : DriveFilter
     // Move-Item would take the default HResult for a move between drives, and try to copy and delete.
     static IOException Unsupported(string message)
     {
-        Gaps.Record(GapKind.Missing, "virtual disk file", message);
+        Gaps.Record(GapKind.Missing, GapName, message);
         return new(message, NotSupported);
     }
 }

@@ -22,7 +22,9 @@ public static class Gaps
 
     internal static void Record(Gap gap)
     {
-        if (gap == null || IsToolingAtWork() || IsGatheringFacts()) return;
+        if (gap == null || IsGatheringFacts()) return;
+        // A module such as that of Compress-Archive opens a disk only because the script has asked for it.
+        if (gap.Name != Windows.DiskFiles.GapName && IsToolingAtWork()) return;
         gap = gap with
         {
             Name = Shorten(Call.Redact(gap.Name ?? "")),
