@@ -96,12 +96,20 @@ class Provisioner:
         if not self._nodes:
             self._tell("no cluster formed: its nodes must be set up first")
             return
+        await self.check_strict()
         self._tell(f"forming the cluster of {', '.join(self._nodes)}")
         request = cluster_request(self.topology, self.state_dir, self.luns)
         await self.api.post("/cluster", {**request, "nodes": self._nodes})
 
     async def check_strict(self) -> None:
-        if self.topology.strict and not (await self.api.get("/cluster"))["strict"]:
+        """Refuse a strict topology unless the cluster is strict, or a new one would be."""
+        if not self.topology.strict:
+            return
+        if await has_cluster(self.api):
+            is_strict = (await self.api.get("/cluster"))["strict"]
+        else:
+            is_strict = all(row["strict"] for row in await self.api.get("/installations"))
+        if not is_strict:
             raise NotEmulated(
                 "strict: the coordinator was started without --strict: start it from this "
                 "topology, or remove the key"

@@ -4,6 +4,8 @@ from dataclasses import replace
 
 import pytest
 
+from lab.common.errors import NotEmulated
+from lab.deploy.provisioning import has_cluster
 from lab.topology.topology import Topology, parse_topology
 from lab.verify.simulation.topology.api import run_client
 from lab.verify.simulation.topology.cluster import TopologyCluster
@@ -136,6 +138,20 @@ def test_journal_has_the_keys_that_earlier_releases_stored():
         "create_rules",
         "pause_nodes",
     }
+
+
+def test_strict_topology_forms_no_cluster_on_a_lenient_coordinator():
+    lenient = EVERYTHING.replace("strict: true", "")
+    cluster = TopologyCluster(0, parse_topology(lenient))
+    cluster.start_programs()
+
+    async def form(api):
+        provisioner = replace(cluster.provisioner(api), topology=parse_topology(EVERYTHING))
+        with pytest.raises(NotEmulated, match="--strict"):
+            await provisioner.provision()
+        assert not await has_cluster(api)
+
+    run_client(cluster, form)
 
 
 def test_deleted_vm_of_the_journal_is_left_out_of_its_rules():
