@@ -23,6 +23,7 @@ from agent.witness.io.folder_db_copy import CopyFolder
 from agent.witness.lun_layout import RECORDS_BYTES, copy_offset, newest_version, parse_copy_header
 from agent.witness.record import pack_record, unpack_record
 from coordinator.history.summary import SUMMARY, Summary
+from coordinator.properties import PROPERTIES
 from coordinator.store import database
 from coordinator.store.cache import StoreCache
 from coordinator.store.io.sqlite import SqliteStore
@@ -35,7 +36,8 @@ from lab.faults.listing import Listing
 from lab.process.home import read_record as read_lab
 from lab.topology.importing.cluster import import_cluster
 from lab.topology.importing.collected import load_collected
-from lab.topology.topology import load_topology
+from lab.topology.topology import load_topology, parse_topology
+from lab.topology.unemulated import require_emulated
 from lab.verify.checker.evidence import overall_verdict
 from lab.verify.checker.finding import Verdict
 from lab.verify.checker.model.check import check_fields
@@ -43,6 +45,7 @@ from lab.verify.checker.record import read_record, serialize_line
 from protocol.names import DEVICE_STATE_BYTES
 from protocol.traces.io.files import load_trace
 from protocol.vm_files import VhdPath, child_record_path, recorded_parent
+from protocol.windows.personalities import Personality
 from san.reservation_record import read_record as read_reservations
 from san.reservation_record import write_record as write_reservations
 from tests.compatibility.live.edited_lab import VMS_EDITED
@@ -433,9 +436,15 @@ def test_collected_cluster_is_imported_as_it_was(release, releases):
     cluster = load_collected(files / "collected.json")
     text, topology, _ = import_cluster(cluster, "collected.json")
 
+    require_emulated(parse_topology(yaml.safe_dump(before, sort_keys=False)), "loopback")
     assert list(cluster.unknown_fields()) == []
     assert topology.vms.keys() == set(VMS_2022)
-    assert_kept(leaves(before), leaves(yaml.safe_load(text)))
+    now = yaml.safe_load(text)
+    # An import leaves out a property that has the default, and a default can change.
+    defaults = Personality(topology.personality).defaults(strict=topology.strict)
+    for name in before["properties"]:
+        now["properties"].setdefault(name, defaults.get(name, PROPERTIES[name].default))
+    assert_kept(leaves(before), leaves(now))
 
 
 @pytest.mark.parametrize("release", SINCE_0_3)
@@ -445,6 +454,7 @@ def test_imported_topology_keeps_its_condition(release, releases):
     stored = load_topology(files / "degraded.yaml")
     _, again, _ = import_cluster(load_collected(files / "degraded.json"), "degraded.json")
 
+    require_emulated(stored, "loopback")
     assert stored.strict
     assert list(stored.condition.down) == ["HV4"]
     assert list(stored.condition.paused) == ["HV3"]
