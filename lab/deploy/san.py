@@ -91,11 +91,12 @@ def initiator_options(
     if topology.san is None:
         return ()
     ports = dict(at.rsplit(":", 1) for at in portals)
-    paths = {
-        net: f"{address}:{ports[layout.bind_address(address)]}"
-        for net, address in layout.san.items()
-        if net in layout.nodes[node]
-    }
+    paths = {}
+    for net, address in layout.san.items():
+        if net in layout.nodes[node]:
+            bound = layout.bind_address(address)
+            # SAS and Fibre Channel bypass the relay, and with it the network's limits and faults.
+            paths[net] = f"{address if topology.san.needs_network else bound}:{ports[bound]}"
     return (
         *(arg for net, at in paths.items() for arg in ("--portal", f"{net}={at}")),
         *("--target", target_name(topology), "--initiator", initiator_name(topology, node)),

@@ -11,6 +11,7 @@ from cli.errors import Inconclusive, UsageError
 from lab.common.errors import LabError
 from lab.faults.effects import Effect
 from lab.faults.interface import Fault, FaultList
+from lab.faults.san_admin import has_direct_bus
 from lab.faults.storage import CutSan
 from lab.faults.vm_targets import SwitchTarget, fetch_switch_targets
 from lab.faults.wires import faults as network_faults
@@ -178,7 +179,8 @@ class CutNetwork(Fault):
     @cached_property
     def _parts(self) -> Sequence[Fault]:
         links = LinkFault(self.lab, self.node, network=self.victim)
-        if self.lab.sans and self.victim in self.lab.san.addresses:
+        has_portal = bool(self.lab.sans) and self.victim in self.lab.san.addresses
+        if has_portal and not has_direct_bus(self.lab):
             return links, CutSan(self.lab, self.node, network=self.victim)
         return (links,)
 

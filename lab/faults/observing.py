@@ -47,9 +47,8 @@ async def san_effects(lab: LabRecord) -> list[Effect] | None:
         return None
     refused = {path["from"] for path in status["cut"]}
     effects: list[Effect] = [
-        SanPathCut(node.name, network)
-        for node in lab.nodes
-        for network, address in node.addresses.items()
+        SanPathCut(node, network)
+        for (node, network), address in san_admin.path_sources(lab).items()
         if address in refused
     ]
     if delay_s := status.get("delay_s"):

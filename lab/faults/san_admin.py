@@ -8,7 +8,10 @@ from typing import Any
 from cli.errors import Inconclusive
 from lab.common.errors import LabError
 from lab.common.polling import Poll
+from lab.net.relay.plan import backend_address
 from lab.process.home import LabRecord
+from lab.topology.constants import LOOPBACK
+from lab.topology.topology import load_topology
 from protocol.io import timeouts
 from protocol.io.unix_path import short_path
 from protocol.units import plural
@@ -47,6 +50,24 @@ async def send_command_to(path: Path, **fields: Any) -> dict[str, Any]:
     return reply
 
 
+def has_direct_bus(record: LabRecord) -> bool:
+    """Return whether the lab's disks are on SAS or Fibre Channel, which need no network."""
+    san = load_topology(record.topology_path).san
+    return san is not None and not san.needs_network
+
+
+def path_sources(record: LabRecord) -> dict[tuple[str, str], str]:
+    """Return the address under which the SAN sees a node, by node and network."""
+    bypassed = {network for relay in record.relays for network in relay.networks}
+    if bypassed and not (record.fabric == LOOPBACK and has_direct_bus(record)):
+        bypassed = set()
+    return {
+        (node.name, network): backend_address(address) if network in bypassed else address
+        for node in record.nodes
+        for network, address in node.addresses.items()
+    }
+
+
 def source_addresses(record: LabRecord, node: str | None, network: str | None) -> list[str]:
     """Return the addresses from which `node` reaches the SAN on `network`. None means all."""
     portals = record.san.addresses
@@ -55,7 +76,10 @@ def source_addresses(record: LabRecord, node: str | None, network: str | None) -
         raise LabError(f"the SAN has no portal on {network!r}: its portals are on {known}")
     nodes = record.nodes if node is None else (record.node(node),)
     wanted = portals if network is None else (network,)
-    addresses = [host.addresses[net] for host in nodes for net in wanted if net in host.addresses]
+    sources = path_sources(record)
+    addresses = [
+        sources[host.name, net] for host in nodes for net in wanted if net in host.addresses
+    ]
     if not addresses:
         raise LabError(f"{node or 'the lab'} has no such path to the SAN: there is nothing to cut")
     return addresses

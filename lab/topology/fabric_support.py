@@ -264,7 +264,11 @@ SETTINGS: Mapping[str, Setting] = {
     "bus": Setting(
         "disks on SAS or Fibre Channel",
         _keys("san. bus"),
-        _cells(Unsupported("its SAN is an iSCSI target on the lab's networks"), simulation=_YES),
+        _cells(
+            Unsupported("its SAN can be reached only over the lab's networks"),
+            loopback=Applied("By iSCSI that bypasses the networks"),
+            simulation=_YES,
+        ),
     ),
     "chap": Setting(
         "CHAP on the SAN",
@@ -297,6 +301,11 @@ SETTINGS: Mapping[str, Setting] = {
         "the section hosts",
         _keys(". hosts", "hosts.*. addresses runs"),
         _cells(Descriptive("all runs on one machine"), hosts=_YES),
+    ),
+    "endpoint": Setting(
+        "a cloud witness's endpoint",
+        _keys("quorum.witness. endpoint"),
+        _cells(Descriptive("it is only a part of the witness's name")),
     ),
     "teams": Setting(
         "a switch's number of physical adapters",
@@ -338,7 +347,7 @@ SETTINGS: Mapping[str, Setting] = {
             "nodes.*.uplinks.*. networks",
             "migration_networks. order exclude",
             "quorum. mode witness",
-            "quorum.witness. disk share cloud endpoint",
+            "quorum.witness. disk share cloud",
             "coordinator. networks site",
             "san. networks site luns",
             "san.luns.*. name size use folder",

@@ -88,8 +88,8 @@ class San(Part):
     )
     bus: Literal["iSCSI", "SAS", "Fibre Channel"] = Field(
         default="iSCSI",
-        description="How the disks are attached. Only iSCSI depends on networks. The others are "
-        "for the simulation, and a live lab refuses them.",
+        description="How the disks are attached. Only iSCSI depends on networks. The others "
+        "need the loopback fabric or the simulation.",
         exclude_if=lambda bus: bus == "iSCSI",
     )
 

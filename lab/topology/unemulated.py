@@ -6,6 +6,7 @@ This is no part of parsing, because the topology of an existing lab may have any
 from collections.abc import Iterator
 
 from lab.common.errors import NotEmulated
+from lab.topology.constants import LOOPBACK
 from lab.topology.fabric_support import fabric_refusals
 from lab.topology.topology import Topology
 from protocol.vm_settings.adapter_list import ADAPTER_SETTINGS
@@ -48,6 +49,20 @@ def _refusals(topology: Topology, way: str) -> Iterator[str]:
     yield from _node_refusals(topology)
     yield from _property_refusals(topology)
     yield from fabric_refusals(topology, way)
+    if way == LOOPBACK:
+        yield from _bus_refusals(topology)
+
+
+def _bus_refusals(topology: Topology) -> Iterator[str]:
+    """The simulation gives such disks to every node, but a live node needs a portal for them."""
+    if topology.san is None or topology.san.needs_network:
+        return
+    for node in topology.nodes:
+        if set(topology.networks_of(node)).isdisjoint(topology.networks_of_san):
+            yield (
+                f"san.networks: node {node} has no path to the disks on {topology.san.bus}: "
+                "add one of its networks"
+            )
 
 
 def _node_refusals(topology: Topology) -> Iterator[str]:

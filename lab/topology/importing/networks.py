@@ -145,7 +145,7 @@ def storage_networks(
         return [key for name, key in networks.keys.items() if name in iscsi]
     if direct_bus(cluster):
         shown = " and ".join(sorted(buses))
-        message = f"only whatif has {shown}: for a live lab, remove san.bus to get iSCSI"
+        message = f"a live lab has {shown} as iSCSI beside its networks, on the loopback fabric"
         report.add("SAN", message)
     else:
         message = "its networks are unknown or differ between nodes, so the lab has it on all"

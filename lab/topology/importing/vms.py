@@ -8,7 +8,7 @@ from typing import Any
 
 import pydantic
 
-from coordinator.store.group_properties import GROUP, NONE, RESOURCE
+from coordinator.store.group_properties import GROUP, NONE, RESOURCE, unused_by_configuration
 from lab.topology import topology
 from lab.topology.condition import Unknown
 from lab.topology.importing.collected import Cluster, Settings, Vm, as_list
@@ -298,6 +298,8 @@ class VmConverter:
                 continue
             if problem := check_settings(key, {name: value}, tuple(nodes.entries)):
                 self._report.add_for_vm(vm, f"skipped: {problem}", Unknown.PLACEMENT)
+            elif key == "configuration" and any(unused_by_configuration({name: value})):
+                self._report.add_for_vm(vm, f"{name} of its configuration resource is skipped")
             else:
                 carried[name] = value
         return carried

@@ -30,7 +30,6 @@ nodes: {{node1: {{memory: 1GiB}}, node2: {{{node2}}}}}
         ({"lan": "mtu: 9000"}, "netns"),
         ({"more": "vms: {a: {memory: 128MiB, guest: linux, dynamic_memory: true}}"}, "balloon"),
         ({"more": "vms: {a: {memory: 1MiB, configuration: {OfflineAction: 0}}}"}, "OfflineAction"),
-        ({"more": "san: {bus: SAS, luns: [{name: a, size: 1GiB}]}"}, "san.bus"),
         ({"node2": "migration_performance: SMB"}, "nodes.node2.*SMB"),
         ({"node2": "failover_clustering: false, weight: 0"}, "nodes.node2.weight"),
     ],
@@ -56,3 +55,15 @@ def test_value_is_refused_unless_the_lab_has_it_already(edit, named):
 )
 def test_value_that_asks_for_what_the_lab_does_is_accepted(edit, fabric):
     assert require_emulated(topology(**edit), fabric) is None
+
+
+def test_node_without_a_path_to_a_direct_bus_is_refused():
+    edited = parse_topology("""
+name: lab
+networks: {lan: {subnet: 10.0.1.0/24}, disks: {subnet: 10.0.2.0/24, role: None}}
+nodes: {a: , b: {networks: [lan]}}
+san: {bus: SAS, luns: [{name: a, size: 1GiB}]}
+""")
+
+    with pytest.raises(NotEmulated, match=r"san\.networks: node b"):
+        require_emulated(edited, "loopback")
