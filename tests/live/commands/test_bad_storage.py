@@ -233,7 +233,7 @@ ON1 = (*LEDGER, "--volume", "Volume1")
         ),
         (["vm", "create", "a", *ON1, "--disk", "-1"], EXIT_USAGE, "'-1': must not be negative"),
         (
-            ["vm", "create", "a", *ON1, "--disk", "34000"],
+            ["vm", "create", "a", *ON1, "--disk", "34000B"],
             EXIT_USAGE,
             "expected a positive multiple of 512, up to",
         ),
@@ -262,7 +262,7 @@ def test_csv_enable_is_idempotent(unchanged_lab: BadInputLab) -> None:
 @pytest.mark.parametrize(
     ("lun", "expected_text"),
     [
-        ("{name: a, size: 513}", "LUN size of 513 bytes: expected a multiple of 4096"),
+        ("{name: a, size: 513B}", "LUN size of 513 bytes: expected a multiple of 4096"),
         ("{name: a, size: 0}", "invalid LUN size of 0 bytes"),
         ("{name: a, size: -1}", "'-1': must not be negative"),
         ("{name: ../a, size: 32MiB}", "invalid LUN name '../a'"),
