@@ -9,6 +9,18 @@ observed:
     test_fabric_applies_the_setting: >-
       networks.*. rate delay jitter loss duplex networks.*.classes.*. maximum
       nodes.*.networks.*. loss mtu sites.*.wan. rate
+    test_network_gives_its_mtu_to_a_nic: networks.*. mtu
+  live/faults/test_inject.py:
+    test_drop_faults_cut_one_direction_and_restore_earlier_faults: . relay
+  live/faults/test_power.py:
+    test_restart_reports_what_the_other_node_lost: properties. QuorumGraceTime
+  live/migration/test_cluster_properties.py:
+    test_properties_change_what_travels: >-
+      properties. MigrationCompression MigrationCompressionLevel MigrationKeptPages MigrationDeltaCache
+      MigrationDowntime
+  lab/net/relay/test_network.py:
+    test_slowed_nic_keeps_priorities_and_shrinks_minimums_that_do_not_fit: networks.*.classes.*. priority minimum
+    test_senders_share_a_fast_receiver_by_the_weights_of_their_classes: networks.*.classes.*. weight
   live/commands/test_import.py:
     test_condition_holds_in_a_strict_lab_and_survives_collection_and_import: >-
       condition. down paused witness_failed failed_links vms.*.disks.*. local
@@ -22,6 +34,8 @@ observed:
     test_bare_node_can_join_only_after_setup_which_survives_a_restart: nodes.*. failover_clustering
   live/manual/test_across_machines.py:
     test_one_client_and_one_writing_guest_last_through_all_documented_steps: hosts.*. addresses runs
+  live/storage/test_direct_bus.py:
+    test_disks_outlast_the_cut_of_a_network_but_not_that_of_their_path: san. bus
   live/remoting/test_winrm.py:
     test_pywinrm_lists_nodes_and_migrates_a_vm: . winrm
     test_endpoint_obeys_the_remote_management_setting: nodes.*. remote_management
@@ -39,6 +53,7 @@ observed:
     test_kernel_that_does_not_boot_shows_its_console: vms.*. kernel
   live/linux/test_linux_services.py:
     test_stop_vm_cuts_the_power_of_a_guest_without_services_only_with_force: vms.*. initrd
+    test_clock_catches_up_only_with_time_synchronization: vms.*. time_sync_service
     test_hung_kernel_loses_heartbeat_and_is_restarted: vms.*.resource. IsAlivePollInterval
   live/linux/test_linux_migrations.py:
     test_migrations_under_load_lose_nothing: vms.*. append
@@ -46,6 +61,8 @@ observed:
     test_two_processors_run_after_migration_and_import: vms.*. processor_count
   live/powershell/test_pwsh_host.py:
     test_vm_lives_on_a_further_drive_and_is_exported_to_a_share: nodes.*. drives
+  live/powershell/test_silent_differences.py:
+    test_move_gives_each_disk_the_path_that_is_named: vms.*. configuration_folder
   live/powershell/test_hyperv_local_storage.py:
     test_move_back_waits_until_the_earlier_files_are_gone: vms.*. configuration_in_parent
   live/failoverclusters/test_operations.py:
@@ -58,14 +75,20 @@ observed:
     test_storage: >-
       san.luns.*. name size use folder vhds.*. size kind
       vms.*. volume disk disk_kind parents vms.*.disks.*. size kind volume
-    test_nodes: nodes.*. memory memory_reserve_mb personality processor
+    test_nodes: . personality nodes.*. memory memory_reserve_mb personality processor
     test_vms: vms.*. memory node start ha processor_demand network_demand vms.*.adapters.*. name static_mac
     test_lease_follows_the_timing: timing. delay threshold properties. SameSubnetDelay SameSubnetThreshold
     test_cold_start_waits_for_a_preferred_owner_as_long_as_it_is_told: >-
       properties. ClusterGroupWaitDelay vms.*.group. PreferredOwners
     test_regroup_takes_as_long_as_its_timeouts: properties. ClusSvcRegroupOpeningTimeout ClusSvcRegroupPruningTimeout
-    test_memory_check_is_ordered_from_the_source: properties. MigrationMemoryCheck
-    test_time_synchronization_is_ordered_from_the_node: vms.*. time_sync_service
+    test_vm_that_is_not_reported_fails_after_its_limit: >-
+      vms.*.resource. LooksAlivePollInterval PendingTimeout DeadlockTimeout
+    test_event_expires_after_its_days: properties. EventRetentionDays
+    test_node_moves_the_storage_of_as_many_vms_as_it_may: nodes.*. storage_migrations_max
+    test_nic_and_wan_shape_their_packets: >-
+      nodes.*.networks.*. rate delay jitter sites.*.wan. delay jitter loss
+    test_programs_are_on_their_networks_and_sites: >-
+      coordinator. networks site coordinators.*. networks site san. networks site
     test_node_has_an_adapter_only_on_a_shared_switch: switches. name allow_management_os
     test_periods_of_restarts_and_failovers: vms.*.resource. RestartPeriod vms.*.group. FailoverPeriod
   lab/containers/test_folder_service.py:
@@ -73,7 +96,7 @@ observed:
   lab/topology/test_condition.py:
     test_vm_that_is_off_takes_no_memory_until_it_starts: . strict properties. OfflineVmsHoldMemory
   lab/verify/simulation/topology/test_topology_cluster.py:
-    test_cluster_has_the_nodes_networks_quorum_and_vms_of_the_topology: . personality quorum.witness. disk
+    test_cluster_has_the_nodes_networks_quorum_and_vms_of_the_topology: quorum.witness. disk
     test_migration_needs_the_switch_and_the_iso_on_the_target: . isos nodes.*. switches vms.*. switch iso
   lab/verify/simulation/test_cluster_settings.py:
     test_processor_limit_holds_after_a_change_a_migration_and_a_restart: vms.*. processor_limit
@@ -81,6 +104,7 @@ observed:
     test_start_delay_begins_anew_with_each_start_of_the_node: vms.*. start_delay_s
   lab/verify/simulation/storage/test_resiliency.py:
     test_vm_is_turned_off_after_its_timeout_and_restarts_when_storage_is_back: vms.*. critical_error_timeout_min
+    test_vm_survives_a_preempted_key_only_with_action_pause: vms.*. critical_error_action
   lab/verify/simulation/test_cluster_isolation.py:
     test_level_1_does_not_isolate_a_silent_node: properties. ResiliencyLevel
     test_period_of_a_group_overrides_the_default: properties. ResiliencyDefaultPeriod vms.*.group. ResiliencyPeriod
@@ -140,7 +164,6 @@ observed:
   coordinator/history/io/test_aged_coordinator.py:
     test_retention_deletes_old_records_without_lowering_metrics: >-
       properties. MigrationRetentionDays MigrationRetentionCount EventRetentionCount
-    test_step_of_the_wall_clock_changes_no_age_for_retention: properties. EventRetentionDays
   coordinator/membership/test_drain_on_shutdown.py:
     test_vm_is_live_migrated_or_else_saved_and_moved: properties. DrainOnShutdown nodes.*. migration_enabled
   coordinator/membership/test_evicting.py:
@@ -155,7 +178,6 @@ observed:
     test_maximum_parallel_migrations_overrides_the_hosts: properties. MaximumParallelMigrations
     test_performance_option_of_the_source_decides: nodes.*. migration_performance
     test_networks_of_the_target_apply_only_to_unclustered_vms: nodes.*. migration_any_network migration_networks
-    test_storage_migrations_beyond_the_limit_wait_from_2012: nodes.*. storage_migrations_max
   coordinator/migration/test_move_types.py:
     test_default_move_type_overrides_the_threshold: properties. MoveTypeThreshold vms.*.resource. DefaultMoveType
   coordinator/migration/test_fairness.py:
@@ -187,8 +209,6 @@ observed:
   coordinator/vms/test_stops.py:
     test_restart_action_limits_restart_failover_and_retry: vms.*.resource. RestartAction
     test_failover_continues_down_node_list_from_current_owner: vms.*.resource. RestartThreshold
-  coordinator/vms/test_reconciler.py:
-    test_reconciler_reset_restarts_deadlock_timer: vms.*.resource. DeadlockTimeout
   coordinator/vms/checkpoints/test_jobs.py:
     test_guest_that_cannot_flush_gets_a_standard_checkpoint_or_none: vms.*. backup_service
     test_checkpoint_type_decides_on_memory_or_refuses: vms.*. checkpoint_type
@@ -196,33 +216,16 @@ observed:
 # The test sees only a part: that the value reaches a program or a rule, or what the rule does with
 # the default or with a sibling key.
 indirect:
-  live/links/test_settings.py:
-    test_fabric_applies_the_setting: >-
-      networks.*. mtu nodes.*.networks.*. rate delay jitter sites.*.wan. delay jitter loss
-  lab/net/relay/test_network.py:
-    test_slowed_nic_keeps_priorities_and_shrinks_minimums_that_do_not_fit: networks.*.classes.*. priority minimum
-    test_senders_share_a_fast_receiver_by_the_weights_of_their_classes: networks.*.classes.*. weight
-  lab/net/relay/test_plan.py:
-    test_listeners_cover_shaped_networks_or_all_if_relay_is_requested: . relay
   lab/topology/test_effects.py:
-    test_programs_are_on_their_networks_and_sites: >-
-      coordinator. networks site coordinators.*. networks site san. networks site
-    test_programs_get_the_accelerator_and_the_endpoint: . accelerator quorum.witness. endpoint
-    test_health_limits_follow_the_resource: vms.*.resource. LooksAlivePollInterval PendingTimeout
+    test_programs_get_the_accelerator: . accelerator
+    test_memory_check_is_ordered_from_the_source: properties. MigrationMemoryCheck
   lab/containers/test_compose_file.py:
     test_userfaultfd_gives_only_the_nodes_a_device_and_nothing_else: . userfaultfd
   lab/containers/test_complete_document.py:
     test_only_nodes_with_drift_get_a_clock_file: nodes.*. clock
-  lab/verify/simulation/storage/test_resiliency.py:
-    test_vms_pause_while_the_san_is_down_and_resume_with_their_memory: vms.*. critical_error_action
-  lab/verify/simulation/topology/test_topology_cluster.py:
-    test_cluster_has_the_nodes_networks_quorum_and_vms_of_the_topology: properties. QuorumGraceTime
-  live/powershell/test_silent_differences.py:
-    test_moves_end_in_the_named_folder_with_their_checkpoints: vms.*. configuration_folder
   coordinator/migration/test_options.py:
     test_cluster_properties_set_default_migration_options: >-
-      properties. MigrationStreams MigrationCompression MigrationCompressionLevel MigrationDeltaCache
-      MigrationKeptPages MigrationRate MigrationDowntime MigrationEncryption
+      properties. MigrationStreams MigrationRate MigrationEncryption
   coordinator/quorum/test_arbitration.py:
     test_arbitration_rotates_to_next_candidate_after_timeout: properties. QuorumArbitrationTimeMax
 

@@ -5,27 +5,31 @@ from pathlib import Path
 
 import pytest
 
-from coordinator.groups.health import Limits
+from coordinator.groups.health import Limits, Phase, Sample, evaluate
 from coordinator.groups.restarting import Remedy, decide_remedy
+from coordinator.history.retention import DAY_S, event_retention
 from coordinator.migration.migrate_request import MigrateVm
 from coordinator.networks.switch_plans import SetSwitch
 from coordinator.properties import SetProperties, SetProperty
 from coordinator.status.adapters import node_switches_data
+from coordinator.storage.vm.moves import MoveVmStorage
 from coordinator.store.group_rows import MACHINE, ResourceRow
 from coordinator.vms.guest_services import with_node_settings
+from coordinator.vms.host_settings import SetHostSettings
 from lab.deploy.launch import Programs
 from lab.deploy.provisioning import cluster_request
 from lab.net.fabric.layout import DEFAULT_PORTS
-from lab.net.links.impairment import impairment_between
 from lab.net.loopback.fabric import lay_out
-from lab.topology.networks import hosts_on
+from lab.net.relay.faults import NetworkPath
+from lab.net.relay.network import NetworkModel
 from lab.topology.topology import parse_topology
 from lab.verify.simulation.faults.catalog import isolate
 from lab.verify.simulation.topology.cluster import TopologyCluster
-from protocol.messages import Migrate
+from protocol.messages import Migrate, MoveStorage
 from protocol.names import LinuxGuest, Verify
 from protocol.vm_settings.table import StoredSettings
 from tests.coordinator.driver import formed
+from tests.coordinator.migration.clusters import with_volumes
 from tests.coordinator.operating import accepted, add_vm
 from tests.support.provisioning import provisioned
 
@@ -237,10 +241,72 @@ def test_periods_of_restarts_and_failovers():
     assert remedy(replace(restarted, settings=(("FailoverPeriod", 0),)), 60.0) is Remedy.FAIL_OVER
 
 
-def test_health_limits_follow_the_resource():
-    resource = ResourceRow((("LooksAlivePollInterval", 1000), ("PendingTimeout", 20_000)))
+@pytest.mark.parametrize(
+    ("name", "phase"),
+    [
+        ("LooksAlivePollInterval", Phase.ONLINE),
+        ("PendingTimeout", Phase.STARTING),
+        ("DeadlockTimeout", Phase.STOPPING),
+    ],
+)
+@pytest.mark.parametrize(("limit_ms", "fails"), [(2000, True), (4000, False)])
+def test_vm_that_is_not_reported_fails_after_its_limit(name, phase, limit_ms, fails):
+    limits = Limits.from_resource(ResourceRow(((name, limit_ms),)))
+    sample = Sample("a-1", 1, phase, reported_at=0.0, report=None, may_stall=False)
+    history, _ = evaluate(None, sample, limits, 0.0)
 
-    assert Limits.from_resource(resource) == Limits(1.0, 60.0, 20.0, 300.0)
+    _, finding = evaluate(history, replace(sample, reported_at=3.0), limits, 3.0)
+
+    assert (finding is not None) == fails
+
+
+@pytest.mark.parametrize(("days", "is_expired"), [(1, True), (3, False)])
+def test_event_expires_after_its_days(days, is_expired):
+    world = formed()
+
+    accepted(world, SetProperty("EventRetentionDays", days))
+
+    assert event_retention(world.core.state.cache).is_expired(0, 2 * DAY_S) == is_expired
+
+
+@pytest.mark.parametrize("limit", [1, 3])
+def test_node_moves_the_storage_of_as_many_vms_as_it_may(limit):
+    world = with_volumes("2012")
+    for node in "abc":
+        accepted(world, SetHostSettings(node, {"storage_migrations_max": limit}), 0)
+
+    for name in ("vm1", "vm2", "vm3"):
+        add_vm(world, name, shared=True)
+        accepted(world, MoveVmStorage(name, "Volume2"), 1)
+
+    assert len({action.message.vm for action in world.sent(MoveStorage)}) == limit
+
+
+def arrivals_s(topology, sender, receiver):
+    """Send 100 packets of 1 kB at once through the relay's links, and return when they arrive."""
+    links = NetworkModel(topology)
+    for _ in range(100):
+        links.offer(NetworkPath("lan", sender, receiver), bytes(1000), receiver, 0.0)
+    return [delivery.at_s for _, _, delivery in links.deliver(10.0)]
+
+
+@pytest.mark.parametrize(
+    "keys",
+    [
+        "nodes: {a: {networks: {lan: {LINK}}}, b: }",
+        "nodes: {a: {site: far}, b: }\nsites: {far: {wan: {LINK}}}",
+    ],
+    ids=["nic", "wan"],
+)
+def test_nic_and_wan_shape_their_packets(keys):
+    def through(link):
+        text = "name: lab\nnetworks: {lan: {subnet: 10.0.1.0/24}}\n" + keys.replace("LINK", link)
+        return arrivals_s(parse_topology(text), "a", "b")
+
+    assert through("delay: 30ms") == pytest.approx([0.03] * 100)
+    assert 0.04 < max(through("delay: 30ms, jitter: 20ms")) <= 0.05
+    assert 30 < len(through("loss: 50%")) < 70
+    assert through("rate: 1MB/s")[9] == pytest.approx(0.01, rel=0.2)
 
 
 @pytest.mark.parametrize(
@@ -258,17 +324,20 @@ def test_programs_are_on_their_networks_and_sites(host, keys):
         f"name: lab\nnetworks: {networks}\nnodes: {{a: }}\nsites: {sites}\n{keys}"
     )
 
-    assert host not in hosts_on(topology, "csv")
-    assert impairment_between(topology, "lan", host, "a").delay_s == 0.005
+    assert host not in lay_out(topology, 10, DEFAULT_PORTS).hosts_on("csv")
+    assert arrivals_s(topology, host, "a") == pytest.approx([0.005] * 100)
 
 
-def test_programs_get_the_accelerator_and_the_endpoint():
-    witness = "{cloud: contoso, endpoint: core.example.net}"
-    topology = parse_topology(
-        f"{PAIR}personality: 2016\naccelerator: kvm\nquorum: {{witness: {witness}}}"
-    )
+def test_programs_get_the_accelerator():
+    topology = parse_topology(f"{PAIR}accelerator: kvm")
 
     argv = Programs().agent_argv(topology, lay_out(topology, 10, DEFAULT_PORTS), "a", Path(), [])
 
     assert argv[argv.index("--accelerator") + 1] == "kvm"
+
+
+def test_cluster_is_told_the_endpoint_of_its_cloud_witness():
+    witness = "{cloud: contoso, endpoint: core.example.net}"
+    topology = parse_topology(f"{PAIR}personality: 2016\nquorum: {{witness: {witness}}}")
+
     assert cluster_request(topology, Path())["witness"]["endpoint"] == "core.example.net"

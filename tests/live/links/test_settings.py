@@ -84,6 +84,12 @@ def test_fabric_applies_the_setting(setting, fabric):
 
 
 @needs_rights
+def test_network_gives_its_mtu_to_a_nic():
+    with FABRICS["netns"]({"mtu": 9000}) as wire:
+        assert mtu_of(wire, "n1") == 9000
+
+
+@needs_rights
 def test_container_is_delayed_until_the_fault_is_healed():
     with FABRICS["compose"]({}) as wire:
         wire.set_faults((fault_on_n1(delay_s=0.2),))

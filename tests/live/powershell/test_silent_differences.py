@@ -319,8 +319,8 @@ def test_move_gives_each_disk_the_path_that_is_named(ps):
         rf"""$null = New-VM named 32MB -Path {V1} -NewVHDPath {V1}\named.vhdx -NewVHDSizeBytes 4MB
         $pair = @{{ SourceFilePath = '{V1}\named.vhdx'; DestinationFilePath = '{V2}\b\c.vhdx' }}
         Move-VMStorage named -VirtualMachinePath {V2}\a -Vhds $pair
-        Start-VM named; (Get-VMHardDiskDrive named).Path""",
-    ) == [rf"{V2}\b\c.vhdx"]
+        Start-VM named; (Get-VMHardDiskDrive named).Path; (Get-VM named).ConfigurationLocation""",
+    ) == [rf"{V2}\b\c.vhdx", rf"{V2}\a"]
 
 
 def test_pause_without_a_drain_moves_no_volume(ps):
