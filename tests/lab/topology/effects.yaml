@@ -83,6 +83,7 @@ observed:
     test_regroup_takes_as_long_as_its_timeouts: properties. ClusSvcRegroupOpeningTimeout ClusSvcRegroupPruningTimeout
     test_vm_that_is_not_reported_fails_after_its_limit: >-
       vms.*.resource. LooksAlivePollInterval PendingTimeout DeadlockTimeout
+    test_nodes_with_fast_clocks_give_a_peer_up_earlier: nodes.*. clock
     test_event_expires_after_its_days: properties. EventRetentionDays
     test_node_moves_the_storage_of_as_many_vms_as_it_may: nodes.*. storage_migrations_max
     test_nic_and_wan_shape_their_packets: >-
@@ -221,8 +222,6 @@ indirect:
     test_memory_check_is_ordered_from_the_source: properties. MigrationMemoryCheck
   lab/containers/test_compose_file.py:
     test_userfaultfd_gives_only_the_nodes_a_device_and_nothing_else: . userfaultfd
-  lab/containers/test_complete_document.py:
-    test_only_nodes_with_drift_get_a_clock_file: nodes.*. clock
   coordinator/migration/test_options.py:
     test_cluster_properties_set_default_migration_options: >-
       properties. MigrationStreams MigrationRate MigrationEncryption

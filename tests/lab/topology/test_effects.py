@@ -23,7 +23,7 @@ from lab.net.loopback.fabric import lay_out
 from lab.net.relay.faults import NetworkPath
 from lab.net.relay.network import NetworkModel
 from lab.topology.topology import parse_topology
-from lab.verify.simulation.faults.catalog import isolate
+from lab.verify.simulation.faults.catalog import cut_between, isolate
 from lab.verify.simulation.topology.cluster import TopologyCluster
 from protocol.messages import Migrate, MoveStorage
 from protocol.names import LinuxGuest, Verify
@@ -159,6 +159,24 @@ def test_lease_follows_the_timing(more, state):
     cluster.run(8.0)
 
     assert cluster.core.snapshot().node("c")["state"] == state
+
+
+def test_nodes_with_fast_clocks_give_a_peer_up_earlier():
+    def seconds_until_down(rate):
+        nodes = ", ".join(f"{name}: {{clock: {rate}}}" for name in "abc")
+        text = PAIR.replace("a: , b: , c: ", nodes) + "timing: {delay: 2s, threshold: 100}"
+        cluster = TopologyCluster(0, parse_topology(text))
+        cluster.start()
+        cluster.run(220.0)  # the links of new members count as up for one heartbeat window
+        for peer in "ab":
+            cut_between(cluster, "c", peer).inject()
+        for second in range(300):
+            cluster.run(1.0)
+            if len(cluster.core.snapshot().view["members"]) == 2:
+                return second
+        return None
+
+    assert seconds_until_down(0.99) - seconds_until_down(1.01) >= 3
 
 
 @pytest.mark.parametrize(("delay_s", "running"), [(5, 1), (300, 0)])
