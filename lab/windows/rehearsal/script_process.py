@@ -2,7 +2,6 @@
 
 import asyncio
 import contextlib
-import functools
 import json
 import os
 import re
@@ -143,16 +142,18 @@ def _start(
         answers = opened.enter_context(tempfile.TemporaryFile(dir=lab.state_dir))
         answers.writelines(os.fsencode(f"{answer}\n") for answer in subject.answers)
         answers.seek(0)
-        start = functools.partial(
-            subprocess.Popen,
-            argv,
-            env=environment,
-            pass_fds=inherited,
-            stdin=answers if subject.answers else subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            start_new_session=True,
-        )
+
+        def start() -> "subprocess.Popen[bytes]":
+            return subprocess.Popen(
+                argv,
+                env=environment,
+                pass_fds=inherited,
+                stdin=answers if subject.answers else subprocess.DEVNULL,
+                stdout=subprocess.PIPE,
+                stderr=subprocess.STDOUT,
+                start_new_session=True,
+            )
+
         try:
             return files.call(start) if files else start()
         except OSError as exc:

@@ -45,7 +45,7 @@ def hvlab(lab, *args):
 def test_cmdlets_manage_a_tree_of_checkpoints(failure_logs, tmp_path):
     vms = "vms: {vm1: {memory: 1MiB, disk: 1MiB, node: node1, checkpoints: [clean]}}"
     (script := tmp_path / "checkpoints.ps1").write_text(SCRIPT)
-    with Lab(topology=SHARED + vms) as lab:
+    with Lab(topology=SHARED + vms, accept_gaps=["Set-VM"]) as lab:
         failure_logs.append(lab.logs)
         output = hvlab(lab, "shell", "-File", str(script))
 
