@@ -70,7 +70,8 @@ def extend_report(item: pytest.Item, report: pytest.TestReport) -> None:
 def attach_logs(item: pytest.Item, report: pytest.TestReport) -> None:
     """Add what happened in the labs to the report of a failed test or subtest."""
     item.stash[FAILED] = True
-    report.sections += item.config.stash.get(PENDING_SECTIONS, [])
+    pending = item.config.stash.get(PENDING_SECTIONS, [])
+    report.sections += pending
     item.config.stash[PENDING_SECTIONS] = []
     labs = labs_of(item)
     labs_with_logs = _with_logs(labs)
