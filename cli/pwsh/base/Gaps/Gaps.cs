@@ -22,7 +22,7 @@ public static class Gaps
 
     internal static void Record(Gap gap)
     {
-        if (gap == null || IsGatheringFacts()) return;
+        if (gap == null || IsAnsibleProbing()) return;
         // A module such as that of Compress-Archive opens a disk only because the script has asked for it.
         if (gap.Name != Windows.DiskFiles.GapName && IsToolingAtWork()) return;
         gap = gap with
@@ -79,8 +79,10 @@ public static class Gaps
         ScriptPlace.Frames.FirstOrDefault()?.Position is { } statement && ScriptPlace.IsTooling(statement)
         && !statement.File.Contains("/cli/pwsh/modules/") && Internals.RunningCommand() is not HvlabCmdlet;
 
-    /// <summary>Ansible's setup module reads all that a host may have before each play, whether or not the play uses it.</summary>
-    static bool IsGatheringFacts() => Journal.Run == "" && ScriptPlace.WholeText(ScriptPlace.RunningStatement()).Contains("$ansibleFacts.ansible_");
+    /// <summary>Ansible's setup module reads all that a host may have before each play, whether or not the play uses it.
+    /// win_reboot deletes a key of Windows, and takes its return for the end of the boot.</summary>
+    static bool IsAnsibleProbing() => Journal.Run == "" && ScriptPlace.WholeText(ScriptPlace.RunningStatement()) is var script
+        && (script.Contains("$ansibleFacts.ansible_") || script.Contains(@"\Winlogon\AutoLogonChecked"));
 
     static string Shorten(string text) => text.Length > TextLengthMax ? text[..TextLengthMax] : text;
 
