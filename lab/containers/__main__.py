@@ -14,6 +14,7 @@ from cli.confirmation import confirm_deletion
 from cli.io import runner
 from lab.common.errors import LabError
 from lab.containers import image
+from lab.containers.compose_file import SAVER_SERVICE
 from lab.containers.demo import run_demo
 from lab.containers.published import api_urls, console_url
 from lab.net.compose.docker import (
@@ -23,6 +24,7 @@ from lab.net.compose.docker import (
     compose,
     project_objects,
     remove,
+    run_command,
 )
 from lab.process.interrupts import TERMINATION_SIGNALS
 
@@ -85,7 +87,9 @@ def demo() -> None:
 
 @app.command()
 def down(
-    keep: Annotated[bool, typer.Option("--keep", help="Keep the volumes.")] = False,
+    keep: Annotated[
+        bool, typer.Option("--keep", help="Save the VMs, and keep the volumes.")
+    ] = False,
     yes: Annotated[bool, typer.Option("--yes", help="Delete the volumes without asking.")] = False,
 ) -> None:
     """Stop the containers, and remove them with their networks and volumes."""
@@ -95,6 +99,9 @@ def down(
             "the volumes of the lab in compose/, with its VMs and disks",
             "--keep to keep them; with make, that is YES=1 or KEEP=1",
         )
+    for saver in project_objects("container", f"service={SAVER_SERVICE}") if keep else ():
+        note("saving the running VMs")
+        run_command(["docker", "container", "stop", saver])
     remove(f"com.docker.compose.project={PROJECT}", keeps_volumes=keep)
     note("removed containers and networks" if keep else "removed containers, networks and volumes")
 

@@ -240,7 +240,9 @@ def test_console_in_a_container_limits_its_own_answers_to_the_host(monkeypatch, 
 
 @pytest.mark.parametrize("console", [False, True])
 def test_saver_stops_before_every_program(console):
-    services = yaml.safe_load(compose_text(SHIPPED, "lab.yaml", console))["services"]
+    topology = SHIPPED.model_copy(update={"vms": {}})
+
+    services = yaml.safe_load(compose_text(topology, "lab.yaml", console))["services"]
 
     assert services["lab_saver"]["depends_on"].keys() >= {"coordinator", "san", *SHIPPED.nodes}
 

@@ -10,6 +10,7 @@ DOCKER = """#!/bin/sh
 case "$2" in
     ls) echo "the-$1" ;;
     rm) echo "$1" >> "$(dirname "$0")/removed" ;;
+    stop) echo saved >> "$(dirname "$0")/removed" ;;
 esac
 """
 
@@ -18,7 +19,7 @@ esac
     ("options", "exit_code", "removed"),
     [
         ([], 2, []),
-        (["--keep"], 0, ["container", "network"]),
+        (["--keep"], 0, ["saved", "container", "network"]),
         (["--yes"], 0, ["container", "network", "volume"]),
     ],
 )
