@@ -83,6 +83,8 @@ def shown_state(state: CoreState, node: NodeName) -> NodeState:
 
 def _awaits_first_lease(state: CoreState, agent: Agent) -> bool:
     """Return whether a starting cluster still refuses VMs, because no lease has been reported."""
+    if state.is_mirror:  # a follower gets no reports of leases
+        return False
     is_starting = agent.has_reported and not agent.has_reported_lease
     return is_starting and state.awaits_quorum and not state.is_split
 
