@@ -30,6 +30,7 @@
 
     - name: Describe the file, by a path in another case
       ansible.windows.win_stat: {path: '{{ folder | upper }}\NAME.TXT'}
+      environment: {HVLAB_ACCEPT_GAPS: Get-Acl}
       register: file
 
     - name: Run a script

@@ -71,6 +71,8 @@ static class ErrorWatch
             "TypeNotFound" when record.TargetObject != null => OfUnloadedType($"{record.TargetObject}") ?? OfType($"{record.TargetObject}"),
             "TypeNotFound" or "ScriptRequiresMissingModules" or "ScriptRequiresUnmatchedPSEdition" or "RequiresMissingPSSnapIns" => Missing(),
             "ErrorLoadingAssembly" or "PathNotFound" when command?.Name == "Add-Type" => Missing(),
+            _ when cause is PlatformNotSupportedException && $"{cause.Source}".EndsWith("AccessControl") =>
+                new(GapKind.Missing, "Get-Acl", "Nodes keep no access control lists, so a file has no owner."),
             _ when cause is PlatformNotSupportedException or DllNotFoundException or EntryPointNotFoundException or TypeLoadException => Missing(),
             _ when cause is PSNotSupportedException && command is CmdletInfo => Missing(),
             _ => null,
