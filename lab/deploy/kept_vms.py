@@ -297,6 +297,8 @@ async def _resume(guest: _Guest, kept: KeptVm, note: Note) -> None:
             await guest.post("start")
         row = await guest.wait(_has_started_or_waits, RESUME_TIMEOUT_S)
         if kept.is_paused and row["state"] == "Online":
+            # Until its node has reported that it runs, a pause would seem complete at once.
+            await guest.wait(lambda now: now["running"] or now["paused"], BUSY_TIMEOUT_S)
             with _unless_already(ErrorCode.VM_PAUSED):
                 await guest.post("pause")
             await guest.wait(lambda now: now["power_state"] != "Pausing", BUSY_TIMEOUT_S)
