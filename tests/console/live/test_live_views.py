@@ -161,6 +161,8 @@ def test_client_keeps_its_connection_in_migrations_and_loses_it_in_a_failover(ui
 
 
 def test_without_quorum_heartbeats_and_time_line_are_shown_in_a_laptop_window(ui, lab):
+    # Without a grace period, node1 would stop its cluster service, and so its heartbeats.
+    lab.data("cluster", "set", "QuorumGraceTime=600")
     ui.page.set_viewport_size({"width": 1366, "height": 768})
     ui.select("Live View")
     expect(in_picture(ui, "node1 on management.* with 1 of 1 node$")).to_be_visible()

@@ -180,7 +180,7 @@ async def test_guest_boots_from_a_disk_image(lab, tmp_path):
     [
         (b"QFI\xfb" + bytes(508), {}, "qemu-img convert"),
         (bytes(4096), {"boot": "disk"}, "no boot loader"),
-        (bytes(8192), {"disks": [4096]}, "does not fit"),
+        (bytes(8192), {"disks": ["4096B"]}, "does not fit"),
         (b"", {}, "empty"),
         (None, {}, "No such file"),
     ],
