@@ -133,8 +133,10 @@ class Walkthrough:
 
     async def _expect_resumed(self, names: Sequence[str], since: int) -> None:
         events = await Client(api_urls()).get("/log", after=since, limit=1000)
-        resumed = [event["vm"] for event in events if event["id"] == EventId.SAVED_STATE_RESTORED]
-        expect("the VMs that kept their memory", sorted(resumed), sorted(names))
+        resumed = {event["vm"] for event in events if event["id"] == EventId.SAVED_STATE_RESTORED}
+        expect("the VMs that resumed", resumed, set(names))
+        lost = [event["vm"] for event in events if event.get("memory")]
+        expect("the VMs that gave up their memory", lost, [])
 
     async def _check_faults(self) -> None:
         api = Client(api_urls(), timeout_s=TIMEOUT_S)
