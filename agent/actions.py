@@ -65,6 +65,12 @@ class NodeRecord:
     installation: Installation | None = None
     """None: unchanged since the node's first start."""
 
+    members: tuple[tuple[NodeName, Incarnation], ...] = ()
+    """Those of `view`. No other incarnation holds a lease grant of this node."""
+
+    follows_full_stop: bool = False
+    """All nodes were seen to be off at once, and this one has granted no lease since."""
+
 
 @dataclass(frozen=True, slots=True)
 class Persist:

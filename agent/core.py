@@ -111,6 +111,7 @@ from protocol.names import (
     ViewNumber,
     VmName,
     WitnessState,
+    boot_of,
 )
 
 FOREVER = float("inf")
@@ -142,11 +143,14 @@ class AgentCore:
         networks = [network for network, _ in config.endpoint.addresses]
         self.heartbeats = Heartbeats(config.node, incarnation, networks)
         wait_s = max(record.timing.grant_expiry_s, record.outlast_s)
-        self.views = Views(config.node, incarnation, record.view, now + wait_s)
+        waits_until_s = NEVER if record.follows_full_stop else now + wait_s
+        self.views = Views(config.node, incarnation, record.view, waits_until_s)
         cluster = self._cluster_id()
         self.witness_voter = WitnessVoter(
             config.node, incarnation, cluster, record.votes, record.timing
         )
+        if record.follows_full_stop:
+            self.witness_voter.ended = frozenset(boot_of(member) for _, member in record.members)
         self._retirement = WitnessRetirement(config.node)
         self.db_copy_writer = DbCopyWriter(incarnation)
         self.storage = Storage(incarnation, config.has_local_storage)
@@ -493,7 +497,13 @@ class AgentCore:
         self.heartbeats.adopt_view(view, self._cluster_id(), self.record.timing, now)
         if self._has_lost_quorum_in_stall(now):
             return self._end_incarnation(LOST_IN_STALL)
-        record = replace(self.record, view=view.number, votes=view.votes)
+        record = replace(
+            self.record,
+            view=view.number,
+            votes=view.votes,
+            members=tuple((member.node, member.incarnation) for member in view.members),
+            follows_full_stop=False,  # grants begin with the first view
+        )
         names = ", ".join(member.node for member in view.members)
         note = Log("info", f"Adopted view {view.number}: {names}.")
         actions = [*self._persist(record), *self.storage.adopt_view(view), note]
@@ -656,6 +666,7 @@ class AgentCore:
             self.config.linux_problem,
             has_local_storage=self.config.has_local_storage,
             machine_types=self.config.machine_types,
+            follows_full_stop=self.record.follows_full_stop,
         )
 
     def _on_guest_observed(self, event: events.GuestObserved, now: float) -> list[Action]:

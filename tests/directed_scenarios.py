@@ -7,6 +7,7 @@ from typing import Any
 
 from agent import events
 from agent.actions import NodeRecord
+from agent.membership import restart_wait
 from agent.policies import DEFAULT_POLICY
 from coordinator.membership.forming import JoinNode
 from coordinator.migration.attempts import CancelAttempt
@@ -211,16 +212,50 @@ def _depend_on_node2(cluster: SimCluster) -> list[Any]:
 
 def grantor_restarts() -> SimCluster:
     """The only peer that grants node1's lease restarts at once, cut off from node1."""
-    return _restart_grantor(loses_state=False)
+    return _restart_grantor(running_cluster())
 
 
 def grantor_loses_its_state() -> SimCluster:
     """Like `grantor_restarts`, but the peer also loses its state."""
-    return _restart_grantor(loses_state=True)
+    return _restart_grantor(running_cluster(), loses_state=True)
 
 
-def _restart_grantor(loses_state: bool) -> SimCluster:
+def grantor_restarts_after_a_full_stop() -> SimCluster:
+    """Like `grantor_restarts`, in a cluster whose last start waited for no lease."""
     cluster = running_cluster()
+    stop_and_start_all(cluster)
+    cluster.run(20.0)
+    assert_recovers(cluster)
+    assert cluster.checker.vms[VM]["owner"] == ONE, "the scenario did not happen: the VM moved"
+    return _restart_grantor(cluster)
+
+
+def grantor_is_taken_for_the_whole_cluster() -> SimCluster:
+    """Like `grantor_restarts`, but whoever restarts the peer knows of no other node."""
+    return _restart_grantor(running_cluster(), is_marked_alone=True)
+
+
+def stop_and_start_all(cluster: SimCluster) -> None:
+    for machine in cluster.machines.values():
+        machine.kill()
+    cluster.coordinators["c1"].kill()
+    _mark_full_stop(cluster, list(cluster.machines))
+    cluster.coordinators["c1"].start()
+    for machine in cluster.machines.values():
+        machine.start()
+
+
+def _mark_full_stop(cluster: SimCluster, nodes: list[NodeName]) -> None:
+    cluster.run(0.1)
+    assert not any(cluster.machines[node].workers for node in nodes)
+    records = {node: cluster.machines[node].disk for node in nodes}
+    for node, record in restart_wait.after_full_stop(records).items():
+        cluster.machines[node].disk = record
+
+
+def _restart_grantor(
+    cluster: SimCluster, *, loses_state: bool = False, is_marked_alone: bool = False
+) -> SimCluster:
     cuts = _depend_on_node2(cluster)
     # The grant from node3 to node2 must be older than the grant from node2 to node1.
     cluster.net.drops = lambda _, sender, receiver, message: (
@@ -231,6 +266,8 @@ def _restart_grantor(loses_state: bool) -> SimCluster:
     cluster.machines[TWO].kill()
     if loses_state:
         cluster.machines[TWO].disk = NodeRecord()
+    if is_marked_alone:
+        _mark_full_stop(cluster, [TWO])
     cuts.append(cut_between(cluster, ONE, TWO))
     cuts[-1].inject()
     cluster.run(0.3)

@@ -391,6 +391,26 @@ def forget_longer_promises() -> contextlib.AbstractContextManager[None]:
     return instead(restart_wait.RestartWait, "apply_timing", mutate)
 
 
+def keep_the_mark_of_a_full_stop() -> contextlib.AbstractContextManager[None]:
+    """A node that has started after a full stop skips its later restart waits too."""
+
+    def mutate(persist: Any) -> Any:
+        return lambda self, record: persist(
+            self, replace(record, follows_full_stop=self.record.follows_full_stop)
+        )
+
+    return instead(agent_core.AgentCore, "_persist", mutate)
+
+
+def take_some_nodes_for_all() -> contextlib.AbstractContextManager[None]:
+    """The stop of some nodes counts as a full stop, although their records name others."""
+
+    def mutated(records: Any) -> Any:
+        return {node: replace(record, follows_full_stop=True) for node, record in records.items()}
+
+    return instead(restart_wait, "after_full_stop", lambda _: mutated)
+
+
 def keep_guests_without_quorum_for_good() -> contextlib.AbstractContextManager[None]:
     """The grace period never expires."""
     return instead(

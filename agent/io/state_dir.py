@@ -4,17 +4,19 @@ import contextlib
 import errno
 import fcntl
 import os
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
 import msgpack  # type: ignore[import-untyped]
 
 from agent.actions import NodeRecord
+from agent.membership.restart_wait import after_full_stop
 from protocol.codec import PROTOCOL_VERSION
 from protocol.errors import Refused
 from protocol.installation import Installation
 from protocol.io.os_errors import in_words
-from protocol.names import ClusterId, Term, Timing, ViewNumber, VoteConfig
+from protocol.names import ClusterId, NodeName, Term, Timing, ViewNumber, VoteConfig
 from protocol.schema import Schema
 
 FORMAT = 2
@@ -115,6 +117,23 @@ class StateFolder:
             os.close(folder)
 
 
+def mark_full_stop(folders: Mapping[NodeName, Path]) -> None:
+    """Record that these nodes, whose workers must have exited, are all off at the same time.
+
+    Their locks prove it for the agents. If one runs, or a record is unusable, the nodes wait as
+    after any restart, and an agent reports the problem when it starts.
+    """
+    with contextlib.ExitStack() as locks, contextlib.suppress(Refused):
+        states = {
+            node: locks.enter_context(contextlib.closing(StateFolder(path)))
+            for node, path in folders.items()
+            if path.is_dir()
+        }
+        records = {node: state.load() for node, state in states.items()}
+        for node, record in after_full_stop(records).items():
+            states[node].save(record)
+
+
 def _overwrite(path: Path, content: bytes) -> None:
     """Write and fsync a file, reusing the blocks that it already has."""
     with os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC, 0o600), "wb") as file:
@@ -142,6 +161,8 @@ def _record_to_dict(record: NodeRecord) -> dict[str, Any]:
         "timing": _TIMING.pack(record.timing),
         "outlast_s": record.outlast_s,
         "installation": record.installation and _INSTALLATION.pack(record.installation),
+        "members": dict(record.members),
+        "follows_full_stop": record.follows_full_stop,
     }
 
 
@@ -157,4 +178,6 @@ def _record_from_dict(fields: dict[str, Any]) -> NodeRecord:
         timing=_TIMING.unpack(fields["timing"]),
         outlast_s=_OUTLAST.unpack(fields["outlast_s"]),
         installation=installation and _INSTALLATION.unpack(installation),
+        members=tuple(fields.get("members", {}).items()),
+        follows_full_stop=fields.get("follows_full_stop") is True,
     )

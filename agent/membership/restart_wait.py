@@ -5,12 +5,17 @@ does. If L is shortened, longer grants are still outstanding, and the wait after
 them. The node record therefore keeps the longer wait (`outlast_s`) until that much time has passed
 since the last long grant. If L is lengthened, the record is updated before the first longer grant
 is issued.
+
+A grant matters only while the incarnation that received it runs. So no node waits after a full
+stop, in which all were off at the same time. A node cannot know that by itself: whoever starts them
+marks their records, and each node removes its mark before its first grant.
 """
 
+from collections.abc import Mapping
 from dataclasses import replace
 
 from agent.actions import NodeRecord
-from protocol.names import Timing
+from protocol.names import NodeName, Timing
 
 FOREVER = float("inf")
 
@@ -30,6 +35,25 @@ def is_brand_new(record: NodeRecord) -> bool:
 def evicted_record(record: NodeRecord) -> NodeRecord:
     """Return the record of an evicted node, which keeps only its restart wait and installation."""
     return NodeRecord(outlast_s=restart_wait_s(record), installation=record.installation)
+
+
+def after_full_stop(records: Mapping[NodeName, NodeRecord]) -> dict[NodeName, NodeRecord]:
+    """Return the marked records of those nodes that are in a cluster.
+
+    No process of any node in `records` may be running. Nothing is marked if one of them knows a
+    further node, because that may still run guests on their grants.
+    """
+    known: set[NodeName] = set()
+    for record in records.values():
+        known.update(node for node, _ in record.members)
+        known.update(node for node, _ in (record.votes.votes if record.votes else ()))
+    if not known <= records.keys():
+        return {}
+    return {
+        node: replace(record, follows_full_stop=True, outlast_s=0.0)
+        for node, record in records.items()
+        if record.cluster is not None
+    }
 
 
 class RestartWait:

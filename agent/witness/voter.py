@@ -40,6 +40,7 @@ from protocol.names import (
     Witness,
     WitnessKind,
     WitnessState,
+    boot_of,
 )
 
 RESTART_INTERVAL_S = 15.0
@@ -72,6 +73,9 @@ class WitnessVoter:
         timing: Timing,
     ) -> None:
         self.timing = timing
+        self.ended: frozenset[Incarnation] = frozenset()
+        """Boots from before a full stop. Neither they nor their peers still use the vote."""
+
         self.next_s = NEVER if votes is not None and votes.witness else FOREVER
         self._node = node
         self._incarnation = incarnation
@@ -357,9 +361,12 @@ class WitnessVoter:
         if self._contending is None or self._seen is None:
             return FOREVER
         record, rank_delay_s = self._seen.record, self._contending.rank * self.timing.delay_s
-        if record is None or record.holder == NO_HOLDER or self._is_handed_over(record):
+        if record is None or self._is_free(record) or self._is_handed_over(record):
             return self._contending.since_s + rank_delay_s
         return self._hold_expires_at_s() + rank_delay_s
+
+    def _is_free(self, record: WitnessRecord) -> bool:
+        return record.holder == NO_HOLDER or boot_of(record.holder) in self.ended
 
     def _is_handed_over(self, record: WitnessRecord) -> bool:
         """Return whether this node may take the witness from its holder without waiting.

@@ -143,13 +143,22 @@ class CoreState:
         """Reset the state for a new leader.
 
         The leader cannot know when the last vote change or forced quorum happened, so if the newest
-        view has one it waits out a full quiet period.
+        view has one it waits out a full quiet period. After a full stop, no lease is left of it.
         """
         self.leading_since, self.regroup, row = self.now, Regroup(), self.cache.view
         self.resigned_at = None
         self.events_before_leading = self.cache.counter.events
         is_new = row is not None and row.changed and (row.is_committed or row.view.votes.forced)
+        if row is not None and row.is_committed and self._has_fully_stopped_since(row.view.number):
+            is_new = False
         self.quiet_until = self.now + self.cache.quiet_period_s if is_new else 0.0
+
+    def _has_fully_stopped_since(self, view: ViewNumber) -> bool:
+        cluster = self.cache.cluster
+        return cluster is not None and any(
+            hello.follows_full_stop and hello.cluster == cluster.id and hello.view == view
+            for hello in (agent.hello for agent in self.agents)
+        )
 
     @property
     def wall(self) -> float:

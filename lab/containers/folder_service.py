@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import NoReturn
 from urllib.parse import urlsplit
 
+from agent.io.state_dir import mark_full_stop
 from lab.common.errors import LabError
 from lab.containers import stop_order
 from lab.containers.complete_file import supervised_commands
@@ -45,6 +46,7 @@ from lab.topology.san import SAN
 from lab.topology.topology import Topology, load_stored_topology
 from protocol.io import short_log
 from protocol.io.breakpoints import FOLDER as BREAKPOINTS
+from protocol.names import NodeName
 
 DRIVES_MARKER = "drives-created"
 """A lab from before 0.11.0 lacks the ISO files and drives of its stored topology."""
@@ -63,6 +65,7 @@ def prepare(topology: Topology, api_urls: str) -> None:
         _link(f"nodes/{name}", HOST_VOLUMES / name / "nodes" / name)
         if node.clock is not None:
             create_clock(FOLDER, name, node.clock)
+    mark_full_stop({NodeName(name): FOLDER / "nodes" / name for name in topology.nodes})
     discard_faults(FOLDER)
     if witness := witness_folder(topology, STATE):
         parts = {f"{in_use.WITNESS}-{witness.name}": witness}

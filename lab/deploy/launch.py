@@ -12,6 +12,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from agent.io.state_dir import mark_full_stop
 from lab.common.errors import StartFailed
 from lab.deploy import etcd, vm_switch
 from lab.deploy import san as san_launching
@@ -41,6 +42,7 @@ from lab.topology.isos import drive_folders, iso_files
 from lab.topology.san import SAN, witness_lun
 from lab.topology.topology import Topology, dump_topology
 from protocol.io.atomic_file import replace_file
+from protocol.names import NodeName
 from protocol.records import to_plain
 from protocol.version import VERSION
 
@@ -264,6 +266,8 @@ class Launch:
             witness = self.record.witness_path(self.topology.quorum.witness.name)
             witness.mkdir(0o700, parents=True, exist_ok=True)
         ensure_cluster_secret(self.folder)
+        nodes_folder = self.folder / "nodes"
+        mark_full_stop({NodeName(node): nodes_folder / node for node in self.topology.nodes})
         write_networks(self.folder, self.layout.guests.values())
         urls = await self._start_etcd() if self.topology.store == "etcd" else ()
         chap = san_launching.write_chap(self.topology, self.folder / "chap.json")

@@ -134,6 +134,9 @@ class Hello:
     machine_types: tuple[str, ...] = (QEMU_MACHINE,)
     """Those of its QEMU, the preferred one first."""
 
+    follows_full_stop: bool = False
+    """All nodes have been off at the same time since this one acknowledged `view`."""
+
 
 @dataclass(frozen=True, slots=True)
 class PongDelta:

@@ -3,12 +3,13 @@ import random
 import select
 import signal
 import stat
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from agent.actions import NodeRecord
-from agent.io.state_dir import SPARE, StateFolder
+from agent.io.state_dir import SPARE, StateFolder, mark_full_stop, read_record
 from protocol.errors import Refused
 from protocol.installation import Edition, Installation, Management
 from tests.support.agent.state_dir import record
@@ -35,6 +36,22 @@ def test_saved_record_survives_reopen(tmp_path: Path, kept: NodeRecord) -> None:
     assert {path.name for path in tmp_path.iterdir()} == {"agent.lock", "node.msgpack", SPARE}
     assert stat.S_IMODE((tmp_path / "node.msgpack").stat().st_mode) == 0o600
     again.close()
+
+
+def test_full_stop_is_marked_only_while_no_agent_runs(tmp_path: Path) -> None:
+    folders = {node: tmp_path / node for node in ("a", "b")}
+    clustered = NodeRecord(cluster="c", members=(("a", "a-1"), ("b", "b-1")))
+    stopped = StateFolder(folders["a"])
+    stopped.save(clustered)
+    stopped.close()
+    running = StateFolder(folders["b"])
+
+    mark_full_stop(folders)
+    assert read_record(folders["a"]) == clustered
+
+    running.close()
+    mark_full_stop(folders)
+    assert read_record(folders["a"]) == replace(clustered, follows_full_stop=True)
 
 
 def test_locked_folder_is_refused_with_pid_of_holder(tmp_path: Path) -> None:
