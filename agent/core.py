@@ -142,6 +142,7 @@ class AgentCore:
         self.incarnation = incarnation
         networks = [network for network, _ in config.endpoint.addresses]
         self.heartbeats = Heartbeats(config.node, incarnation, networks)
+        self.heartbeats.greets_peers = record.follows_full_stop
         wait_s = max(record.timing.grant_expiry_s, record.outlast_s)
         waits_until_s = NEVER if record.follows_full_stop else now + wait_s
         self.views = Views(config.node, incarnation, record.view, waits_until_s)
@@ -275,6 +276,7 @@ class AgentCore:
                     *save.on_guest_paused(self.vms, event),
                     *self.checkpoints.on_pause(event),
                     *self.attempts.feed_vm(vm, event, now),
+                    *self._report_pause_change(vm, now),
                 ]
             case events.PauseFailed(vm):
                 return [
@@ -309,7 +311,11 @@ class AgentCore:
             case events.GuestResumed(vm):
                 self.vms.on_resumed(event)
                 # Sample the guest now, so that the next report is not stale.
-                return [ObserveGuests(), *self.attempts.feed_vm(vm, event, now)]
+                return [
+                    ObserveGuests(),
+                    *self.attempts.feed_vm(vm, event, now),
+                    *self._report_pause_change(vm, now),
+                ]
             case events.GuestObserved() | image_cache.ImageCacheChanged():
                 return self.vms.on_observed(event)
             case events.QueryAnswered(answer):
@@ -371,7 +377,8 @@ class AgentCore:
                 return [pong, *([ObserveGuests()] if self.vms.vms else []), *again]
             case StartVm(vm=vm, epoch=epoch, spec=spec):
                 resumed = self.vms.resume_kept(vm, epoch, message.kept_epoch)
-                return resumed or self.attempts.start(vm, epoch, spec, now)
+                started = resumed or self.attempts.start(vm, epoch, spec, now)
+                return [*started, *self._report_pause_change(vm, now)]
             case StopVm(vm=vm, epoch=epoch):
                 return self.attempts.stop(vm, epoch, now)
             case TransferFiles() | CancelTransfer() | RunDiskJob():
@@ -674,6 +681,10 @@ class AgentCore:
         becomes_ready = self.vms.becomes_ready(event)
         self.vms.on_observed(event)
         return self._report_now(now) if becomes_ready else []
+
+    def _report_pause_change(self, vm: VmName, now: float) -> list[Action]:
+        """Guests that stop or resume together would otherwise be up to a ping apart."""
+        return self._report_now(now) if power.take_pause_change(self.vms, vm) else []
 
     def _report_now(self, now: float) -> list[Action]:
         """Send a Pong without a Ping, so that no read shows the last one's state for longer."""

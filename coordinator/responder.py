@@ -28,8 +28,8 @@ The view is committed by then, so the answer comes before the API's own timeout.
 """
 
 FIRST_LEASE_PING_S = 0.025
-"""Nodes report their leases when they are pinged. A new cluster asks this often, for one heartbeat
-interval, so that forming does not take that whole interval.
+"""Nodes report their leases when they are pinged. A cluster that forms or follows a full stop asks
+this often, for one heartbeat interval, so that its start does not take that whole interval.
 """
 
 
@@ -96,8 +96,11 @@ class Responder(Component):
         )
 
     def early_ping_at(self) -> float:
-        """Return when to ping the nodes for the sake of a waiting response, or infinity."""
+        """Return when to ping the nodes to learn of their first leases, or infinity."""
         state = self._context.state
+        if state.follows_full_stop and state.now < state.leading_since + state.cache.timing.delay_s:
+            has_all = all(agent.lease_s > 0 for agent in state.agents)
+            return float("inf") if has_all else state.now + FIRST_LEASE_PING_S
         is_awaited = any(response.waits_for_leases for response in self._deferred_responses)
         if is_awaited and state.now < self._view_committed_at + state.cache.timing.delay_s:
             return state.now + FIRST_LEASE_PING_S

@@ -102,6 +102,13 @@ class Heartbeats:
         self.witness_used_until_s = NEVER
         """When every use of the witness vote that was granted or counted here expires."""
 
+        self.greets_peers = False
+        """Send a heartbeat as soon as a route's first one arrives.
+
+        Nodes that start together adopt their view moments apart, so their first heartbeats are
+        lost on those that come later.
+        """
+
         self._resumed_s = NEVER
         self._node = node
         self._incarnation = incarnation
@@ -273,11 +280,15 @@ class Heartbeats:
         if route is None or view is None or beat.cluster != self._cluster or beat.to != self._node:
             return []
         grant_s = witness_s = 0.0
+        greetings: list[SendHeartbeat] = []
         if beat.incarnation == route.incarnation:
+            is_first = route.last_received_at == NEVER
             route.last_received_at = now - waited_s
             route.peer_receives = beat.hears_peer
+            if is_first and self.greets_peers:
+                greetings.append(self._make_heartbeat(route, now))
             if beat.seq == NO_ANSWER:
-                return []
+                return greetings
             if may_grant:
                 grant_s = self._timing.grant_s
                 self.grants.grant(beat.incarnation, now + self._timing.grant_expiry_s)
@@ -296,7 +307,7 @@ class Heartbeats:
             grant_s,
             witness_s,
         )
-        return [SendHeartbeat(network, route.address, route.port, answer)]
+        return [SendHeartbeat(network, route.address, route.port, answer), *greetings]
 
     def _extend_witness_use(self, until_s: float) -> None:
         self.witness_used_until_s = max(self.witness_used_until_s, until_s)

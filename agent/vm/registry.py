@@ -59,6 +59,9 @@ class VmRecord:
     saving: SavePhase | None = None
     """The phase of the save in progress, if any."""
 
+    awaits_pause_change: bool = False
+    """An order has paused or resumed the guest, and the result has not been reported yet."""
+
     is_reconfiguring: bool = False
     """`spec` is new, and is still being applied."""
 

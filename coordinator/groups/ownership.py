@@ -470,6 +470,7 @@ def release_vm(state: CoreState, vm: VmRow, reason: str) -> tuple[VmRow, Puts, l
     vm, puts, log_entries = moves.close_on_owner_loss(state, vm)
     kept_bytes = 0 if vm.spec.saved is None else vm.assigned_bytes
     vm = replace(vm, paused=False, shutdown_s=0.0, assigned_bytes=kept_bytes, unmonitored_at=None)
+    vm = replace(vm, resumes_paused=False)
     attempt = None if vm.attempt is None else state.cache.attempts.get(vm.attempt)
     if attempt is None or attempt.decision is not Decision.OPEN:
         return replace(vm, live=False, waiting="", saves=None), puts, log_entries

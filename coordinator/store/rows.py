@@ -357,6 +357,9 @@ class VmRow(Record):
     paused: bool = False
     """A user has paused the guest. True only while the VM is live."""
 
+    resumes_paused: bool = False
+    """The pending start from a saved state leaves the guest paused."""
+
     shutdown_s: float = 0.0
     """If `saves` is False: how long the guest has to shut down, or 0 to turn the guest off."""
 

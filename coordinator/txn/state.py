@@ -48,6 +48,9 @@ class CoreState:
     agents: Agents = field(default_factory=Agents)
     term: Term = Term(0)
     leading_since: float = 0.0
+    follows_full_stop: bool = False
+    """All nodes had been off at the same time since the view that this leader found."""
+
     quiet_until: float = 0.0
     """End of the quiet period after a change of votes or timing. No view is proposed before it."""
 
@@ -149,8 +152,10 @@ class CoreState:
         self.resigned_at = None
         self.events_before_leading = self.cache.counter.events
         is_new = row is not None and row.changed and (row.is_committed or row.view.votes.forced)
-        if row is not None and row.is_committed and self._has_fully_stopped_since(row.view.number):
-            is_new = False
+        self.follows_full_stop = (
+            row is not None and row.is_committed and self._has_fully_stopped_since(row.view.number)
+        )
+        is_new = is_new and not self.follows_full_stop
         self.quiet_until = self.now + self.cache.quiet_period_s if is_new else 0.0
 
     def _has_fully_stopped_since(self, view: ViewNumber) -> bool:

@@ -378,7 +378,7 @@ def wanted_on(state: CoreState, vm: VmRow) -> tuple[VmRow, GroupRow]:
     if reserve.is_kept(state) and not reserve.is_held(vm):
         vm = replace(vm, started_at=None)  # so that its placement checks the room to save it
     group = clear_persistent_state(reset_failures(state.cache.group(vm.name)))
-    return replace(vm, on=True, failed="", waiting=""), group
+    return replace(vm, on=True, failed="", waiting="", resumes_paused=False), group
 
 
 def _start_providers(state: CoreState, vm: VmRow) -> WriteSet | None:
@@ -401,6 +401,8 @@ def _start_providers(state: CoreState, vm: VmRow) -> WriteSet | None:
 @dataclass(frozen=True, slots=True)
 class StartVm(Request):
     vm: VmName
+    resumes_paused: bool = False
+    """Load a saved state, but leave the guest paused. A VM without one starts as usual."""
 
 
 def _refuse_start(state: CoreState, vm: VmRow) -> WriteSet | Declined:
@@ -429,6 +431,10 @@ class StartVmPlan(VmStatePlan[StartVm]):
         vm = core_state.cache.vms.get(self.body.vm)
         if vm is None:
             return preconditions.unknown_vm(core_state, self.body.vm)
+        resumes_paused = self.body.resumes_paused and vm.spec.saved is not None
+        if vm.should_run and vm.resumes_paused != resumes_paused:
+            row = replace(vm, resumes_paused=resumes_paused)
+            return WriteSet(puts=((vm_key(vm.name), row.data()),))
         if vm.should_run:
             message = f"VM {vm.name} is already on{', but paused: resume it' * vm.paused}."
             return Declined(ErrorCode.VM_ON, message)
@@ -437,6 +443,7 @@ class StartVmPlan(VmStatePlan[StartVm]):
         if part := _start_providers(core_state, vm):
             return part
         wanted, group = wanted_on(core_state, vm)
+        wanted = replace(wanted, resumes_paused=resumes_paused)
         if vm.live or vm.checkpoints.keeps_off:
             # It starts once it has stopped, or its merge has been interrupted.
             return WriteSet(puts=((vm_key(vm.name), wanted.data()), *group_puts(core_state, group)))

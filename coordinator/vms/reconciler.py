@@ -251,6 +251,8 @@ class VmReconciler(Component):
     def _start(self, agent: Agent, row: VmRow) -> None:
         state = self._context.state
         agent.start_requests[row.name] = (row.epoch, state.now)
+        if row.paused:  # first, because this start releases the hold of a restored guest
+            self._power.reconcile_pause(row, agent)
         spec = expectations.for_vm(state, spec_for_node(state, agent.node, row.spec))
         kept_epoch = row.kept_epoch if isolation.awaits_resume(agent, row) else Epoch(0)
         self._context.send(

@@ -9,6 +9,7 @@ from dataclasses import dataclass, replace
 
 from coordinator import preconditions
 from coordinator.eventlog import entries
+from coordinator.eventlog import power as power_entries
 from coordinator.groups import holding
 from coordinator.groups.ownership import group_puts
 from coordinator.groups.restarting import reset_restarts
@@ -202,11 +203,13 @@ class ConsumeSavedState(InternalPlan):
             return None
         if not vm.on or not core_state.in_committed_view(vm.owner, self.incarnation):
             return None  # it is stopped before it resumes, so the file stays valid
-        row = replace(vm, spec=replace(vm.spec, saved=None))
-        log_entry = entries.saved_state_restored(vm.name, vm.owner, vm.epoch)
-        return WriteSet(
-            read_set=(VIEW,), puts=((vm_key(vm.name), row.data()),), log_entries=(log_entry,)
-        )
+        row = replace(vm, spec=replace(vm.spec, saved=None), resumes_paused=False)
+        log_entries = [entries.saved_state_restored(vm.name, vm.owner, vm.epoch)]
+        if vm.resumes_paused:
+            row = replace(row, paused=True)
+            log_entries.append(power_entries.paused(vm.name, vm.owner, vm.epoch))
+        puts = ((vm_key(vm.name), row.data()),)
+        return WriteSet(read_set=(VIEW,), puts=puts, log_entries=tuple(log_entries))
 
     def follow_up(self, state: CoreState, vms: VmControl) -> None:
         vms.on_saved_state_consumed(self.vm)

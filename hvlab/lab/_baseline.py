@@ -106,11 +106,12 @@ async def take_baseline(lab: Commands, site: Site, *, has_real_time: bool) -> Ba
     with guest_resets(site, vms) as guests:
         try:
             clocks = await guests.prepare()
+            await _all(lab.when_idle("vm", "pause", name) for name in running)
             await _all(lab.when_idle("vm", "save", name) for name in running)
             await _all(lab.when_idle("checkpoint", "create", vm["name"], checkpoint) for vm in vms)
         finally:
             await guests.before_restore()
-            await _all(_start(lab, vm) for vm in vms if _is_online(vm))
+            await _start_together(lab, vms)
         await guests.after_restore(clocks, has_real_time=has_real_time)
     return Baseline(
         checkpoint=checkpoint,
@@ -126,7 +127,7 @@ async def return_to_baseline(lab: Commands, site: Site, baseline: Baseline) -> N
     with guest_resets(site, baseline.vms.values()) as guests:
         await _revert_all(lab, baseline)
         await guests.before_restore()
-        await _all(_start(lab, vm) for vm in baseline.vms.values() if _is_online(vm))
+        await _start_together(lab, baseline.vms.values())
         await guests.after_restore(baseline.clocks, has_real_time=baseline.has_real_time)
 
 
@@ -175,9 +176,16 @@ async def _revert(lab: Commands, now: Row, wanted: Row, checkpoint: str) -> None
         await lab.when_idle("group", "move", name, "--to", wanted["node"])
 
 
-async def _start(lab: Commands, wanted: Row) -> None:
+async def _start_together(lab: Commands, vms: Iterable[Row]) -> None:
+    """No guest runs before all are loaded, so none sees another time out."""
+    online = [vm for vm in vms if _is_online(vm)]
+    await _all(_load(lab, vm) for vm in online)
+    await _all(lab.run("vm", "resume", vm["name"]) for vm in online)
+
+
+async def _load(lab: Commands, wanted: Row) -> None:
     name = wanted["name"]
-    await lab.when_idle("vm", "start", name)
+    await lab.when_idle("vm", "start", name, "--paused")
     if (await lab.run("vm", "show", name))["node"] != wanted["node"]:
         moved = await lab.run("migrate", name, "--to", wanted["node"], "--queue")
         if moved["outcome"] != "completed":

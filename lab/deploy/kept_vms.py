@@ -3,13 +3,16 @@
 The lab's folder lists them in `resume.json`. The list is written before the first save, so that the
 next start also repairs a stop that was interrupted. Only requests that an operator could make are
 used, which is why this works on a running lab of an earlier release too.
+
+All guests are paused before the first is saved, and all are loaded before the first runs. So the
+members of a replicated service do not see each other time out, however long their files take.
 """
 
 import asyncio
 import contextlib
 import json
 import shutil
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterator, Sequence
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -61,6 +64,9 @@ class KeptVm:
     loss: str = ""
     """What became of the VM, if it could not be saved."""
 
+    always_starts: bool = False
+    """Its start action is Start. Until it has resumed it has another, or it would run too soon."""
+
 
 @dataclass(frozen=True, slots=True)
 class _Guest:
@@ -83,6 +89,14 @@ class _Guest:
             else:
                 return
         await self.cluster.post(where, body or None)
+
+    async def start(self, *, is_paused: bool) -> None:
+        try:
+            await self.post("start", paused=is_paused)
+        except RequestRefused as refusal:
+            if refusal.code != ErrorCode.BAD_REQUEST:
+                raise
+            await self.post("start")  # a stop is being undone on a lab of an earlier release
 
     async def wait(self, has_ended: Callable[["Vm"], bool], timeout_s: float) -> "Vm":
         """Return the VM's row once `has_ended`, or as it is after the timeout."""
@@ -204,9 +218,10 @@ async def save_vms(
         tried.update(each.row["guid"] for each in guests)
         for guest in guests:
             if guest.row["wish"] == "on":
-                kept[guest.row["guid"]] = await _describe(guest)
+                kept[guest.row["guid"]] = await _describe(guest, kept.get(guest.row["guid"]))
         _write_kept(folder, kept.values())
         note(f"saving {', '.join(each.name for each in guests)}")
+        await asyncio.gather(*(_pause(each) for each in guests if each.row["wish"] == "on"))
         reasons = await asyncio.gather(*map(_save, guests))
         unsaved = [(each, reason) for each, reason in zip(guests, reasons, strict=True) if reason]
         try:
@@ -226,12 +241,29 @@ async def save_vms(
     return all_losses
 
 
-async def _describe(guest: _Guest) -> KeptVm:
+async def _describe(guest: _Guest, earlier: KeptVm | None) -> KeptVm:
+    """`earlier` is from an interrupted stop, which may have paused the VM and changed it."""
     is_persistent = True
     if guest.row["clustered"]:
         group = await guest.cluster.get(path("groups", guest.name))
         is_persistent = bool(group["settings"]["PersistentState"])
-    return KeptVm(guest.row["guid"], guest.row["paused"], is_persistent)
+    return KeptVm(
+        guid=guest.row["guid"],
+        is_paused=guest.row["paused"] and (earlier is None or earlier.is_paused),
+        is_persistent=is_persistent,
+        always_starts=_always_starts(guest.row) or (earlier is not None and earlier.always_starts),
+    )
+
+
+def _always_starts(vm: "Vm") -> bool:
+    return not vm["clustered"] and vm["start_action"] == "Start"
+
+
+async def _pause(guest: _Guest) -> None:
+    with contextlib.suppress(RequestRefused):  # it is paused already, or its save is refused too
+        if _always_starts(guest.row):
+            await guest.cluster.patch(path("vms", guest.name), {"start_action": "StartIfRunning"})
+        await guest.cluster.post(path("vms", guest.name, "pause"))
 
 
 async def _save(guest: _Guest) -> str:
@@ -252,10 +284,11 @@ async def _save(guest: _Guest) -> str:
 async def _shut_down(guest: _Guest, reason: str, may_refuse: bool) -> str:
     """Have a guest that was not saved write its data to its disks. Return what became of it."""
     not_saved = f"{guest.name} could not be saved ({reason})"
-    if not has_memory(await guest.cluster.vm(guest.name)):  # its node has failed meanwhile
+    row = await guest.cluster.vm(guest.name)
+    if not has_memory(row):  # its node has failed meanwhile
         return f"{not_saved}: its memory and its unwritten data are lost."
     try:
-        if guest.row["paused"]:
+        if row["paused"]:
             await guest.post("resume")
         await guest.post("shut-down", timeout_s=SHUTDOWN_TIMEOUT_S)
     except RequestRefused as refusal:
@@ -281,33 +314,56 @@ async def resume_vms(api: Client, folder: Path, note: Note) -> None:
     if not (kept := read_kept(folder)):
         return
     guests = [each for each in await _read_guests(api) if each.row["guid"] in kept]
-    await asyncio.gather(*(_resume(each, kept[each.row["guid"]], note) for each in guests))
+
+    async def take_step(step: Callable[[_Guest, KeptVm], Awaitable[None]], guest: _Guest) -> None:
+        try:
+            await step(guest, kept[guest.row["guid"]])
+        except RequestRefused as refusal:
+            again = advise("vm start", guest.name)
+            note(f"warning: {guest.name} was not resumed. {refusal} Then run {again}.")
+
+    for guest in guests:
+        if loss := kept[guest.row["guid"]].loss:
+            note(loss)
+    for step in (_load, _let_run, _restore_settings):
+        await asyncio.gather(*(take_step(step, guest) for guest in guests))
     _write_kept(folder, ())
 
 
-async def _resume(guest: _Guest, kept: KeptVm, note: Note) -> None:
-    if kept.loss:
-        note(kept.loss)
+async def _load(guest: _Guest, kept: KeptVm) -> None:
     row = await guest.wait(lambda now: now["state"] != "OfflinePending", SAVE_TIMEOUT_S)
     # Its saved state may have been discarded since, or the database replaced by a backup.
     if not (row["wish"] == "on" or row["saved"] or kept.loss):
         return
-    try:
-        with _unless_already(ErrorCode.VM_ON):  # by its start action, or for a VM that needs it
-            await guest.post("start")
-        row = await guest.wait(_has_started_or_waits, RESUME_TIMEOUT_S)
-        if kept.is_paused and row["state"] == "Online":
-            # Until its node has reported that it runs, a pause would seem complete at once.
-            await guest.wait(lambda now: now["running"] or now["paused"], BUSY_TIMEOUT_S)
+    with _unless_already(ErrorCode.VM_ON):  # an interrupted stop has not saved it
+        await guest.start(is_paused=True)
+    await guest.wait(_has_started_or_waits, RESUME_TIMEOUT_S)
+
+
+async def _let_run(guest: _Guest, kept: KeptVm) -> None:
+    row = await guest.cluster.vm(guest.name)
+    if row["wish"] != "on" or row["state"] == "Failed":
+        return
+    if kept.is_paused:
+        if row["state"] == "Online" and not row["paused"]:  # it has booted instead
             with _unless_already(ErrorCode.VM_PAUSED):
                 await guest.post("pause")
-            await guest.wait(lambda now: now["power_state"] != "Pausing", BUSY_TIMEOUT_S)
-        if not kept.is_persistent:
-            settings = {"settings": {"PersistentState": 0}}
-            await guest.cluster.patch(path("groups", guest.name), settings)
-    except RequestRefused as refusal:
-        again = advise("vm start", guest.name)
-        note(f"warning: {guest.name} was not resumed. {refusal} Then run {again}.")
+        return
+    if row["state"] != "Online":  # it waits for memory or another VM, and is to run once it starts
+        with _unless_already(ErrorCode.VM_ON):
+            await guest.start(is_paused=False)
+        if not (await guest.cluster.vm(guest.name))["paused"]:
+            return
+    with _unless_already(ErrorCode.NOT_PAUSED):
+        await guest.post("resume")
+
+
+async def _restore_settings(guest: _Guest, kept: KeptVm) -> None:
+    if kept.always_starts:
+        await guest.cluster.patch(path("vms", guest.name), {"start_action": "Start"})
+    if not kept.is_persistent:
+        settings = {"settings": {"PersistentState": 0}}
+        await guest.cluster.patch(path("groups", guest.name), settings)
 
 
 def _has_started_or_waits(vm: "Vm") -> bool:

@@ -398,13 +398,13 @@ async def show(session: Session, name: Name) -> int:
 
 
 async def start_or_stop(
-    session: Session, name: str, action: str, already_code: str, state: str | None
+    session: Session, name: str, action: str, already_code: str, state: str | None, **body: bool
 ) -> int:
     """Start or stop a VM. Idempotent: the error code `already_code` counts as success."""
     done = "was started" if action == "start" else "was stopped"
     async with watch_memory(session, state is None, group=name) as watch:
         try:
-            await session.api.post(path("vms", name, action))
+            await session.api.post(path("vms", name, action), body or None)
         except RequestRefused as exc:
             if exc.code != already_code:
                 raise
@@ -414,9 +414,19 @@ async def start_or_stop(
 
 @vm.command(epilog=examples("hvlab vm start sql01"))
 @api_command
-async def start(session: Session, name: Name, no_wait: NoWait = False) -> int:
+async def start(
+    session: Session,
+    name: Name,
+    paused: Annotated[
+        bool,
+        typer.Option("--paused", help="Load a saved VM, but keep it paused."),
+    ] = False,
+    no_wait: NoWait = False,
+) -> int:
     """Start a VM and wait until it is Online. Does nothing if it is already running."""
-    return await start_or_stop(session, name, "start", "vm-on", None if no_wait else "Online")
+    body = {"paused": True} if paused else {}
+    state = None if no_wait else "Online"
+    return await start_or_stop(session, name, "start", "vm-on", state, **body)
 
 
 @vm.command(epilog=examples("hvlab vm stop sql01"))

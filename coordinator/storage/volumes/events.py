@@ -197,7 +197,9 @@ class VolumeEvents:
 
 
 def _is_starting(state: CoreState) -> bool:
-    """Return whether an operator has just started the stopped cluster."""
+    """Return whether an operator has just started the stopped cluster, or all of its nodes."""
+    if state.follows_full_stop and state.now < state.leading_since + PLANNED_PAUSE_S:
+        return True
     cluster = state.cache.cluster
     if cluster is None or cluster.started_at is None:
         return False

@@ -40,6 +40,7 @@ from coordinator.vms.io.schemas import (
     HighAvailabilityReport,
     MoveVmBody,
     RenameVmBody,
+    StartBody,
     VmNamed,
     VmSettingsBody,
 )
@@ -217,7 +218,7 @@ class VmHandlers:
         vm = VmName(call.path_params["vm"])
         return with_vm(self._core, await self._core.ask(SetVmRole(vm, False), OK), vm)
 
-    @route("POST", "/vms/{vm}/start", Vm, ACCEPTED)
+    @route("POST", "/vms/{vm}/start", Vm, ACCEPTED, body=StartBody)
     async def start_vm(self, call: Call) -> Reply:
         """Start a VM; returns before it is running."""
         vm = VmName(call.path_params["vm"])
@@ -225,7 +226,9 @@ class VmHandlers:
         files = (row["kernel"], row["initrd"]) if row and row["state"] != "Online" else (None, None)
         if refusal := await self._check_boot_files(*files):
             return refusal
-        return with_vm(self._core, await self._core.ask(StartVm(vm), ACCEPTED), vm)
+        body: StartBody = call.body
+        request = StartVm(vm, resumes_paused=body.paused)
+        return with_vm(self._core, await self._core.ask(request, ACCEPTED), vm)
 
     @route("POST", "/vms/{vm}/stop", Vm, ACCEPTED)
     async def stop_vm(self, call: Call) -> Reply:

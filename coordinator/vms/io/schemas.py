@@ -23,6 +23,12 @@ class RenameVmBody(Body):
     name: LongName = Field(description="1 to 100 printable characters, such as sql01")
 
 
+class StartBody(Body):
+    paused: bool = Field(
+        False, description="true or false; whether a saved VM loads its memory and stays paused"
+    )
+
+
 class ShutDownBody(Body):
     timeout_s: float = Field(
         SHUTDOWN_TIMEOUT_S,

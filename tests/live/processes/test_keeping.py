@@ -7,6 +7,7 @@ import shutil
 import pytest
 
 from cli.io.client import Client
+from protocol.event_ids import EventId
 from tests.live.cli import Cli
 from tests.support.polling import wait_for
 
@@ -22,6 +23,7 @@ vms:
   diskless: {memory: 1MiB, node: node2}
   no-role: {memory: 1MiB, ha: false}
   no-start: {memory: 1MiB, ha: false, start_action: Nothing, stop_action: TurnOff}
+  auto-start: {memory: 1MiB, ha: false, start_action: Start}
   turned-off: {memory: 1MiB, disk: 1MiB}
   not-persistent: {memory: 1MiB}
   paused: {memory: 1MiB}
@@ -40,6 +42,7 @@ def lab(tmp_path_factory):
         cli.data("resource", "set", "Virtual Machine turned-off", "OfflineAction=0")
         cli.data("group", "set", "not-persistent", "PersistentState=0")
         cli.data("vm", "pause", "paused")
+        cli.data("vm", "pause", "auto-start")
         cli.data("vm", "save", "saved")
         cli.data("vm", "stop", "stopped")
         yield cli
@@ -60,6 +63,11 @@ def newest_event(cli):
 def memory_fates(cli, after):
     """Return what the cluster has logged about the memory of each VM that gave it up."""
     return {event["vm"]: event["memory"] for event in events(cli, after) if event.get("memory")}
+
+
+def has_all_before(logged, later, earlier):
+    ids = [event["id"] for event in logged]
+    return earlier in ids and earlier not in ids[ids.index(later) :]
 
 
 def up(cli):
@@ -94,6 +102,13 @@ def test_every_kind_of_vm_resumes_as_it_was_in_the_lab_and_in_its_copy(lab, tmp_
     assert memory_fates(lab, since) == {}
     assert lab.data("vm", "show", "shared")["steps"] >= steps
     assert lab.data("group", "show", "not-persistent")["settings"]["PersistentState"] == 0
+    assert lab.data("vm", "show", "auto-start")["start_action"] == "Start"
+    logged = events(lab, since)
+    assert has_all_before(logged, EventId.VM_RESUMED, EventId.SAVED_STATE_RESTORED)
+    stop = [event for event in logged if event["term"] == logged[0]["term"]]
+    assert has_all_before(stop, EventId.GROUP_GOING_OFFLINE, EventId.VM_PAUSED)
+    resumed = {event["vm"] for event in logged if event["id"] == EventId.VM_RESUMED}
+    assert not resumed & {"paused", "auto-start"}
 
 
 @pytest.mark.parametrize("command", ["down --keep", "cluster stop"])

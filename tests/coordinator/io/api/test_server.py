@@ -223,7 +223,7 @@ async def test_log_returns_newest_events_or_those_after_an_index() -> None:
         ("/cluster", {"name": "lab", "nodes": ["a", 5]}, "Invalid field 'nodes', item 1"),
         ("/cluster", {"name": "x", "nodes": ["a"], "delay_s": 0}, "Invalid field 'delay_s'"),
         ("/nodes/node1/pause", {"drain": 1}, "Invalid field 'drain'"),
-        ("/vms/a/start", {"now": True}, "Unknown field 'now': expected no fields"),
+        ("/vms/a/stop", {"now": True}, "Unknown field 'now': expected no fields"),
     ],
 )
 async def test_invalid_body_returns_422_naming_the_field(path: str, body: Any, wrong: str) -> None:

@@ -47,6 +47,19 @@ def cluster():
     return cluster
 
 
+def test_saved_vm_that_starts_paused_makes_no_step_until_it_is_resumed(cluster):
+    steps = guest(cluster).steps
+    while not shown(cluster)["saved"]:  # simulated saves sometimes fail
+        assert ask(cluster, SaveVm(VM)) == "accepted"
+
+    assert ask(cluster, StartVm(VM, resumes_paused=True)) == "accepted"
+
+    assert shown(cluster)["power_state"] == "Paused"
+    assert guest(cluster).steps == steps
+    assert ask(cluster, ResumeVm(VM), then_s=0.2) == "accepted"
+    assert shown(cluster)["power_state"] == "Running"
+
+
 def test_paused_vm_stays_online_without_steps_until_it_is_resumed(cluster):
     steps, epoch = guest(cluster).steps, shown(cluster)["epoch"]
     cluster.run(200.0)  # longer than IsAlive and PendingTimeout
