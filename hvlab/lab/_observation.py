@@ -3,8 +3,11 @@
 import asyncio
 import contextlib
 import inspect
+import linecache
 from collections.abc import AsyncIterator, Callable
+from pathlib import Path
 
+from hvlab._plugin.progress import Wait
 from hvlab._shared import in_thread
 from hvlab.clients import Clients
 from hvlab.errors import Inconclusive, NotSeen, Refused, Unreachable, is_expected
@@ -57,7 +60,7 @@ class LabObservation(LabBase):
         await lab.expect(lambda cluster: cluster.nodes["node1"].state == "Down", within_s=10)
         ```
         """
-        deadline = asyncio.get_running_loop().time() + within_s
+        wait = Wait(within_s)
         seen: ClusterState | Unreachable
         while True:
             cause = None
@@ -73,9 +76,11 @@ class LabObservation(LabBase):
                     if not _with_unknown_steps(seen):
                         raise
                     cause = error
-            if asyncio.get_running_loop().time() >= deadline:
+            if wait.has_expired:
                 message = f"condition not met within {within_s:g} s; last state: {seen}"
                 raise NotSeen(message) from cause
+            if wait.is_report_due:
+                wait.report(_describe(holds))
             await asyncio.sleep(LOOK_EVERY_S)
 
     async def expect_always(
@@ -176,6 +181,15 @@ class LabObservation(LabBase):
 def _with_unknown_steps(state: ClusterState) -> list[str]:
     """Return the VMs whose `steps` is None, so that a comparison with it raises TypeError."""
     return [vm.name for vm in state.vms.values() if vm.steps is None]
+
+
+def _describe(holds: Callable[[ClusterState], object]) -> str:
+    """Return the place and the first line of a condition."""
+    code = getattr(holds, "__code__", None)
+    if code is None:
+        return f"the condition {holds!r}"
+    line = linecache.getline(code.co_filename, code.co_firstlineno).strip()
+    return f"the condition at {Path(code.co_filename).name}:{code.co_firstlineno}: {line}"
 
 
 async def _evaluate(holds: Callable[[ClusterState], object], state: ClusterState) -> bool:

@@ -7,6 +7,7 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any
 from urllib.parse import quote
 
+from hvlab._plugin.progress import Wait
 from hvlab._shared import PROGRAM_EXITED, EventId, advise
 from hvlab.errors import Failed, LabError, NotSeen, Unreachable, is_expected
 from hvlab.io.api import Api
@@ -16,6 +17,7 @@ __tracebackhide__ = is_expected
 
 POLL_INTERVAL_S = 0.1
 RETRY_INTERVAL_S = 1.0
+LINE_LENGTH_MAX = 200
 
 _OWN_EXIT = re.compile(r"hvlab: the program exited with status \d+\n\Z")
 
@@ -69,7 +71,7 @@ class PortWait:
         self._api_failure = ""
 
     async def wait(self, within_s: float) -> None:
-        deadline = asyncio.get_running_loop().time() + within_s
+        wait = Wait(within_s)
         try:
             while True:
                 try:
@@ -79,9 +81,11 @@ class PortWait:
                     self._api_failure = ""
                 except Unreachable as error:  # the test may have killed the coordinator
                     self._api_failure = str(error)
-                if asyncio.get_running_loop().time() >= deadline:
+                if wait.has_expired:
                     message = f"after {within_s:g} s, {self._obstacle()}"
                     raise NotSeen(f"{message}\n{await self._last_lines()}".strip())
+                if wait.is_report_due:
+                    wait.report(await self._describe())
                 await asyncio.sleep(POLL_INTERVAL_S)
         finally:
             await self._cancel_command()
@@ -167,6 +171,15 @@ class PortWait:
             with contextlib.suppress(LabError):
                 return await self._read_last_lines()
         return ""
+
+    async def _describe(self) -> str:
+        text = f"port {self._port} of {self._name}"
+        # It is normal that a program which is starting does not listen yet.
+        if self._api_failure or self._vm["state"] != "Online" or self._port in self._listening:
+            text += f": {self._obstacle()}"
+        if lines := (await self._last_lines()).strip().splitlines():
+            text += f"; its last line: {lines[-1][:LINE_LENGTH_MAX]!r}"
+        return text
 
     def _obstacle(self) -> str:
         name = self._name
