@@ -9,6 +9,7 @@ import threading
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from typing import Any, Literal, Self, TypedDict
 
+from hvlab._plugin.progress import Wait
 from hvlab._shared import ERRORS, HVLAB, PipedChild, child_environment, in_thread, kill_group
 from hvlab.errors import Inconclusive, LabError, Refused, Unreachable, is_expected
 
@@ -75,6 +76,26 @@ class FaultOptions(TypedDict, total=False):
     seed: int
     way: str
     share: str | float
+
+
+_COMMAND_OPTIONS = ("at", "nth", "line", "after", "id", "all", "no_wait")
+"""The options of a trigger, and of the subcommands that end a fault."""
+
+
+def check_arguments(target: object, options: Collection[str] = ()) -> None:
+    """Raise `Refused` for arguments that no fault takes."""
+    if not isinstance(target, str):
+        raise Refused(
+            f"invalid target {target!r}: expected one string. In that of a partition, spaces "
+            "separate the groups and commas their members, as in 'db1 db2,db3'"
+        )
+    known = [name.removesuffix("_") for name in (*FaultOptions.__annotations__, *_COMMAND_OPTIONS)]
+    for option in options:
+        if option.removesuffix("_") not in known:
+            raise Refused(
+                f"no fault has the option {option}=: expected one of "
+                f"{', '.join(FaultOptions.__annotations__)}"
+            )
 
 
 class Fault:
@@ -169,12 +190,14 @@ class ArmedFault(Fault):
                 await self._heal_listed(self.id)
 
     async def _reach(self, state: str, within_s: float) -> None:
-        deadline = asyncio.get_running_loop().time() + within_s
+        wait = Wait(within_s)
         while state not in self._text_by_state and self._reader.is_alive():
             if "failed" in self._text_by_state:
                 raise Inconclusive(str(self), "inconclusive")
-            if asyncio.get_running_loop().time() >= deadline:
+            if wait.has_expired:
                 raise Inconclusive(f"{self} within {within_s:g} s", "inconclusive")
+            if wait.is_report_due:
+                wait.report(f"the fault {self}")
             await asyncio.sleep(POLL_INTERVAL_S)
         self._require(state)
 

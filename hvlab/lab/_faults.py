@@ -13,6 +13,7 @@ from hvlab.faults import (
     FaultCommand,
     FaultName,
     FaultOptions,
+    check_arguments,
 )
 from hvlab.lab._base import LabBase, _python_terms
 from hvlab.lab._connection import as_flags
@@ -36,6 +37,7 @@ class LabFaults(LabBase):
         await cut.heal()
         ```
         """
+        check_arguments(target, options)
         is_command = kind in get_args(FaultCommand)
         if kind in HELD_FAULTS or (not is_command and options.keys() & {"at", "for", "for_"}):
             return await self._hold(kind, target, options)
@@ -93,6 +95,7 @@ class LabFaults(LabBase):
         await lab.arm("migration-fails", "sql01")
         ```
         """
+        check_arguments(target, options)
         trigger = {"at": at, "nth": nth, "line": line, "after": after}
         return await self._hold(kind, target, {**trigger, **options})
 
@@ -103,6 +106,7 @@ class LabFaults(LabBase):
         await lab.heal("witness-down")
         ```
         """
+        check_arguments(target)
         own = [
             fault
             for fault in (*self._lifetime.injected, *self._lifetime.faults.active)
