@@ -1,10 +1,11 @@
 """Start a new lab from the data of a stopped one.
 
-Only folders are copied. The files beside them are the original's secrets, addresses and locks, and
+Its data is in folders. Most files beside them are the original's secrets, addresses and locks, and
 a start creates its own.
 """
 
 import asyncio
+import contextlib
 import os
 import shutil
 import stat
@@ -14,13 +15,12 @@ from agent.storage.vhd.io.files import allocated_ranges
 from lab.common.errors import LabError
 from lab.deploy.supervisor import start_lab
 from lab.net.fabric.layout import Fabric
-from lab.process.home import Home, LabRecord
+from lab.process.home import RESUME_LIST, Home, LabRecord
 from lab.topology.topology import Topology, dump_topology
 from protocol.io.breakpoints import FOLDER as BREAKPOINTS
 from protocol.io.os_errors import in_words
 
 NOT_DATA = ("logs", "winrm", "clocks", BREAKPOINTS)
-CHUNK_BYTES = 2**20
 
 
 async def start_copy(original: Path, topology: Topology, home: Home, fabric: Fabric) -> LabRecord:
@@ -34,6 +34,8 @@ async def start_copy(original: Path, topology: Topology, home: Home, fabric: Fab
         for child in list(staging.iterdir()):
             child.rename(folder / child.name)
         staging.rmdir()
+        if (original / RESUME_LIST).exists():
+            shutil.copy(original / RESUME_LIST, folder)
         # With this file, the start leaves the topology's ISO files and drives as they are.
         (folder / "topology.yaml").write_text(dump_topology(topology), encoding="utf-8")
 
@@ -71,9 +73,22 @@ def copy_data(original: Path, target: Path, final: Path) -> None:
 
 def _copy_sparse(source: Path, destination: Path) -> None:
     """Keep the holes: a LUN of a terabyte has only a few megabytes of data."""
-    with source.open("rb", buffering=0) as reader, destination.open("xb") as writer:
+    with source.open("rb", buffering=0) as reader, destination.open("xb", buffering=0) as writer:
         for part in allocated_ranges(reader.fileno()):
-            writer.seek(part.start)
-            for at in part[::CHUNK_BYTES]:
-                writer.write(os.pread(reader.fileno(), min(CHUNK_BYTES, part.stop - at), at))
+            at = writer.seek(part.start)
+            while at < part.stop:
+                if not (count := _copy_range(reader.fileno(), writer.fileno(), at, part.stop - at)):
+                    raise LabError(f"cannot copy {source}, because it has shrunk meanwhile")
+                at += count
         writer.truncate(os.fstat(reader.fileno()).st_size)
+
+
+def _copy_range(reader: int, writer: int, offset: int, size_bytes: int) -> int:
+    """Copy inside the kernel to the writer's position, and return the number of bytes.
+
+    Btrfs and XFS share the blocks instead. The first call is refused between file systems, and is
+    missing if Python was built for an old libc. The second reports any other error too.
+    """
+    with contextlib.suppress(OSError, AttributeError):
+        return os.copy_file_range(reader, writer, size_bytes, offset)
+    return os.sendfile(writer, reader, offset, size_bytes)

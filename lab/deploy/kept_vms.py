@@ -64,6 +64,9 @@ class KeptVm:
     loss: str = ""
     """What became of the VM, if it could not be saved."""
 
+    boots: bool = False
+    """It was stopped without its memory on purpose."""
+
     always_starts: bool = False
     """Its start action is Start. Until it has resumed it has another, or it would run too soon."""
 
@@ -241,6 +244,22 @@ async def save_vms(
     return all_losses
 
 
+async def stop_vms(api: Client, folder: Path) -> None:
+    """Like `save_vms`, but the VMs boot when they are resumed. Raises LabError if one stays on.
+
+    This is for copies that get other addresses, because a saved guest would keep its old one.
+    """
+    guests = await _read_running(api, dead_nodes=())
+    _write_kept(folder, [replace(await _describe(each, None), boots=True) for each in guests])
+    for guest in guests:
+        # A Linux guest has data that is not on its disk yet.
+        can_shut_down = guest.row["guest"] == "linux" and not guest.row["paused"]
+        await guest.post("shut-down" if can_shut_down else "stop")
+    for guest in guests:
+        if has_memory(await guest.wait(lambda now: not has_memory(now), 2 * SHUTDOWN_TIMEOUT_S)):
+            raise LabError(f"VM {guest.name} did not stop: see hvlab events")
+
+
 async def _describe(guest: _Guest, earlier: KeptVm | None) -> KeptVm:
     """`earlier` is from an interrupted stop, which may have paused the VM and changed it."""
     is_persistent = True
@@ -307,7 +326,7 @@ async def _shut_down(guest: _Guest, reason: str, may_refuse: bool) -> str:
 
 
 async def resume_vms(api: Client, folder: Path, note: Note) -> None:
-    """Start the VMs that `save_vms` has stopped. One that cannot start is named, and stays saved.
+    """Start the VMs that `save_vms` or `stop_vms` has listed. One that cannot start is named.
 
     The cluster should have settled, so that each VM returns to its own node.
     """
@@ -325,19 +344,21 @@ async def resume_vms(api: Client, folder: Path, note: Note) -> None:
     for guest in guests:
         if loss := kept[guest.row["guid"]].loss:
             note(loss)
-    for step in (_load, _let_run, _restore_settings):
+    await asyncio.gather(*(take_step(_start_paused, guest) for guest in guests))
+    for guest in guests:  # one at a time, because polling takes processors from the loads
+        await guest.wait(_has_started_or_waits, RESUME_TIMEOUT_S)
+    for step in (_let_run, _restore_settings):
         await asyncio.gather(*(take_step(step, guest) for guest in guests))
     _write_kept(folder, ())
 
 
-async def _load(guest: _Guest, kept: KeptVm) -> None:
+async def _start_paused(guest: _Guest, kept: KeptVm) -> None:
     row = await guest.wait(lambda now: now["state"] != "OfflinePending", SAVE_TIMEOUT_S)
     # Its saved state may have been discarded since, or the database replaced by a backup.
-    if not (row["wish"] == "on" or row["saved"] or kept.loss):
+    if not (row["wish"] == "on" or row["saved"] or kept.loss or kept.boots):
         return
     with _unless_already(ErrorCode.VM_ON):  # an interrupted stop has not saved it
         await guest.start(is_paused=True)
-    await guest.wait(_has_started_or_waits, RESUME_TIMEOUT_S)
 
 
 async def _let_run(guest: _Guest, kept: KeptVm) -> None:
@@ -346,6 +367,8 @@ async def _let_run(guest: _Guest, kept: KeptVm) -> None:
         return
     if kept.is_paused:
         if row["state"] == "Online" and not row["paused"]:  # it has booted instead
+            # Until its node has reported that it runs, a pause would seem complete at once.
+            await guest.wait(lambda now: now["running"] or now["paused"], BUSY_TIMEOUT_S)
             with _unless_already(ErrorCode.VM_PAUSED):
                 await guest.post("pause")
         return

@@ -1,10 +1,9 @@
 """A stopped lab from which each case starts, and what a copy must do to be as that lab was.
 
-Files and the cluster's database are copied. What lived only in processes is brought back through
-the API: which nodes are on, which VMs run, and where the groups are.
+It is kept and resumed like any lab, but its VMs boot. Besides, a copy gets back which nodes are on,
+and where the groups are.
 """
 
-import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from dataclasses import dataclass
@@ -19,6 +18,7 @@ from lab.common.polling import Poll, until
 from lab.deploy.cluster import Cluster
 from lab.deploy.form_disks import is_usable, with_retry
 from lab.deploy.form_vms import ONLINE_TIMEOUT_S
+from lab.deploy.kept_vms import resume_vms, stop_vms
 from lab.deploy.supervisor import kill_node, stop_lab
 from lab.faults import witness_folders
 from lab.topology.topology import Timing, Topology
@@ -40,9 +40,6 @@ class Template:
     """Whether the set-up file has chosen the timing. No case then changes it."""
 
     state: Snapshot
-    not_persistent: frozenset[str]
-    """The groups whose PersistentState is 0, which a start or a stop changes."""
-
     usable_disks: frozenset[str]
     """The disks of the volumes that all nodes could use."""
 
@@ -53,9 +50,7 @@ class Template:
         Its VMs and its cluster are stopped first. A copy would otherwise begin with a failure of
         all nodes, which a script could read in the event log.
         """
-        observer = ClusterObserver(cluster, lease_s=0.0)
-        groups = await observer.get("/groups")
-        volumes = await observer.get("/volumes")
+        volumes = await ClusterObserver(cluster, lease_s=0.0).get("/volumes")
         timing = _timing_of(set_up.after)
         has_own_timing = timing != _timing_of(set_up.before)
         if timing is not None and has_own_timing:
@@ -65,25 +60,13 @@ class Template:
             topology=topology,
             has_own_timing=has_own_timing,
             state=set_up.after,
-            not_persistent=frozenset(
-                group["name"] for group in groups if not group["settings"]["PersistentState"]
-            ),
             usable_disks=frozenset(
                 row["disk_id"] for row in volumes if is_usable(row["disk_id"], row)
             ),
         )
-        for name in template._live_vms:
-            vm = await cluster.vm(name)
-            # A Linux guest has data that is not on its disk yet.
-            action = "shut-down" if vm["guest"] == "linux" and not vm["paused"] else "stop"
-            await cluster.api.post(path("vms", name, action), {})
-        for name in template._live_vms:
-            await _until_power(cluster, name, "Off")
+        await stop_vms(cluster.api, template.folder)
         if timing is not None and timing != topology.timing:
             await _set_timing(cluster, topology.timing)
-            # Until the longer leases have expired, a node notes that its next start must wait them
-            # out. No event tells when it drops that note, and the only harm is a slower start.
-            await asyncio.sleep(timing.delay * (timing.threshold + 1))
         if template._has_cluster:
             await cluster.api.post("/cluster/stop")
             await _until("the cluster did not stop", partial(_is_stopped, cluster))
@@ -160,20 +143,15 @@ class Template:
                 await with_retry(partial(cluster.api.patch, path("vms", name), body))
 
     async def _start_vms(self, cluster: Cluster) -> None:
-        async def start(name: str) -> None:
-            if (await cluster.vm(name))["wish"] != "on":  # or one that depends on it has done so
-                await cluster.api.post(path("vms", name, "start"))
-
+        """Raise LabError if the cluster refuses one."""
+        refusals: list[str] = []
         async with contextlib.AsyncExitStack() as stack:
             for node in sorted({self.state.vms[name].node for name in self._live_vms}):
                 if node in self.state.nodes and self.state.nodes[node].is_paused:
                     await stack.enter_async_context(_resumed(cluster, node))
-            for name in self._live_vms:
-                await with_retry(partial(start, name))
-            for name in self._live_vms:
-                await _until_power(cluster, name, "Running")
-        for name in self.not_persistent & self._live_vms.keys():
-            await cluster.api.patch(path("groups", name), {"settings": {"PersistentState": 0}})
+            await resume_vms(cluster.api, cluster.lab.state_dir, refusals.append)
+        if refusals:
+            raise LabError(f"a copy of the lab cannot start its VMs: {' '.join(refusals)}")
 
     def _differences(self, now: Snapshot) -> list[str]:
         differences = [
@@ -236,13 +214,6 @@ async def _resumed(cluster: Cluster, node: str) -> AsyncIterator[None]:
 
 async def _is_stopped(cluster: Cluster) -> bool:
     return bool((await cluster.api.get("/status"))["state"] == "Stopped")
-
-
-async def _until_power(cluster: Cluster, name: str, power: str) -> None:
-    async def has_power() -> bool:
-        return (await cluster.vm(name))["power_state"] == power
-
-    await _until(f"VM {name} was not {power}", has_power)
 
 
 async def _until(failure: str, holds: Callable[[], Awaitable[bool]]) -> None:
