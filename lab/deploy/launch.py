@@ -287,6 +287,8 @@ class Launch:
             for node in self.topology.nodes
         ]
         self._update_record(nodes=tuple(node for node, _ in spawned))
+        if self.record.fabric == "loopback":
+            await vm_switch.start_if_used(self.folder)
         reported = await self._all_ready([started for _, started in spawned])
         nodes = tuple(
             dataclasses.replace(node, ready=values)

@@ -133,9 +133,13 @@ async def _read_packed(disk: VirtualDisk, paused: PausedVm, run_count: int) -> N
     numbers = runs.numbers()
 
     async def read_chunk(stored: range) -> None:
-        content = np.empty((len(stored), PAGE_BYTES // 8), np.uint64)
-        await disk.read_into(offset + stored.start * PAGE_BYTES, content.data.cast("B"))
-        memory.array[numbers[stored.start : stored.stop]] = content
+        pages = numbers[stored.start : stored.stop]
+        is_direct = pages[-1] - pages[0] == len(pages) - 1
+        shape = (len(pages), PAGE_BYTES // 8)
+        into = memory.array[pages[0] : pages[-1] + 1] if is_direct else np.empty(shape, np.uint64)
+        await disk.read_into(offset + stored.start * PAGE_BYTES, into.data.cast("B"))
+        if not is_direct:
+            memory.array[pages] = into
 
     # A stop only ends the supply of chunks, because cancelling a read would end its iSCSI session.
     chunks = takewhile(lambda _: paused.is_wanted(), split_range(range(runs.pages), READ_PAGES))
