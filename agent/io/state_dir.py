@@ -123,7 +123,7 @@ def mark_full_stop(folders: Mapping[NodeName, Path]) -> None:
     Their locks prove it for the agents. If one runs, or a record is unusable, the nodes wait as
     after any restart, and an agent reports the problem when it starts.
     """
-    with contextlib.ExitStack() as locks, contextlib.suppress(Refused):
+    with contextlib.ExitStack() as locks, contextlib.suppress(Refused, OSError):
         states = {
             node: locks.enter_context(contextlib.closing(StateFolder(path)))
             for node, path in folders.items()

@@ -117,6 +117,7 @@ VM = VmRow(
     hot_plug=HotPlug(Rollback(MOVE.spec, StoredSettings(notes="o")), VmName("old"), job=4),
     mounts=(Mount("volume1/sql01/disk1.vhd", NODE, Incarnation("a-1")),),
     is_ready=True,
+    resumes_paused=True,
     carried_steps=7,
     arrived_epoch=Epoch(3),
     powered_off_epoch=Epoch(2),

@@ -100,7 +100,7 @@ def test_clock_catches_up_only_with_time_synchronization(lab):
 def test_fault_of_a_saved_guest_ends_with_the_lab(lab):
     lab.data("fault", "shift-clock", "web", "--offset", "1d")
     lab.data("vm", "save", "web")
-    discard_faults(lab.home.folder("services"))  # as `up` does, which also waits out a lease
+    discard_faults(lab.home.folder("services"))  # as `up` does
 
     lab.data("vm", "start", "web")
 
