@@ -196,6 +196,8 @@ def _state_after(record: Record, vm: str, request: Request) -> State | None:
             return State.RUNNING if "start" in request.options else State.OFF
         if request.operation in ("startResource", "stopResource"):
             return _state_after_resource(request)
+        if request.operation == "startVm" and "paused" in request.options:
+            return State.OPEN  # it stays paused only if it was saved
         if request.operation in STATES:
             return STATES[request.operation]
     if request.operation == "startCluster" and "ignore_persistent_state" not in request.options:

@@ -202,6 +202,7 @@ OUTAGES = {
         "violations",
     ),
     "start that is ignored": (never_started(done("startVm")), "violations"),
+    "start that leaves it paused": (never_started(done("startVm", "vm1", "paused")), None),
     "cluster has started again": (
         down(UNWANTED, STOPS_CLUSTER, done("startCluster", "", at=55)),
         "violations",
