@@ -402,6 +402,15 @@ def keep_the_mark_of_a_full_stop() -> contextlib.AbstractContextManager[None]:
     return instead(agent_core.AgentCore, "_persist", mutate)
 
 
+def take_every_holder_for_ended() -> contextlib.AbstractContextManager[None]:
+    """After a full stop, a node also takes the witness from a holder that has started since."""
+
+    def mutate(is_free: Any) -> Any:
+        return lambda self, record: bool(self.ended) or is_free(self, record)
+
+    return instead(witness.WitnessVoter, "_is_free", mutate)
+
+
 def take_some_nodes_for_all() -> contextlib.AbstractContextManager[None]:
     """The stop of some nodes counts as a full stop, although their records name others."""
 

@@ -87,6 +87,10 @@ PAIRS: list[tuple[Mutant, Scenario]] = [
     ),
     (mutants.forget_longer_promises, directed_scenarios.leases_are_shortened),
     (mutants.keep_the_mark_of_a_full_stop, directed_scenarios.grantor_restarts_after_a_full_stop),
+    (
+        mutants.take_every_holder_for_ended,
+        vote_scenarios.holder_on_the_other_side_after_a_full_stop,
+    ),
     (mutants.take_some_nodes_for_all, directed_scenarios.grantor_is_taken_for_the_whole_cluster),
     (mutants.keep_guests_without_quorum_for_good, vote_scenarios.grace_period_expires),
     (mutants.take_a_stall_for_the_silence_of_peers, vote_scenarios.whole_machine_stalls),

@@ -13,7 +13,7 @@ from lab.verify.simulation.net import cuts_between
 from lab.verify.simulation.violation import Violation
 from lab.verify.simulation.witness import witness_path
 from protocol.names import NodeName, QuorumMode, Timing, VmName
-from tests.directed_scenarios import ONE, SPEC, THREE, TWO, VM, assert_recovers
+from tests.directed_scenarios import ONE, SPEC, THREE, TWO, VM, assert_recovers, stop_and_start_all
 
 
 def split(cluster: SimCluster, *groups: list[str]) -> Cut:
@@ -41,7 +41,19 @@ def holder_on_the_other_side() -> SimCluster:
 
     The holder keeps it, and the other half must wait.
     """
+    return _split_evenly(voting_lab(4, QuorumMode.NODE_AND_DISK))
+
+
+def holder_on_the_other_side_after_a_full_stop() -> SimCluster:
+    """Only a holder from before the stop need not be waited for."""
     cluster = voting_lab(4, QuorumMode.NODE_AND_DISK)
+    stop_and_start_all(cluster)
+    cluster.run(25.0)
+    assert_recovers(cluster)
+    return _split_evenly(cluster)
+
+
+def _split_evenly(cluster: SimCluster) -> SimCluster:
     cut = split(cluster, ["node1", "node2"], ["node3", "node4", "c1"])
     cluster.run(40.0)
     cut.heal()

@@ -32,3 +32,15 @@ def test_vm_runs_again_long_before_a_lease_has_passed(nodes, mode, changes_votes
 
     assert cluster.checker.running()[VM]
     assert_recovers(cluster)
+
+
+def test_nodes_have_leases_within_one_heartbeat_interval():
+    cluster = voting_lab(3, QuorumMode.NODE_MAJORITY)
+    cluster.submit(SetProperties((("SameSubnetDelay", 2000),)))
+    cluster.run(25.0)
+
+    stop_and_start_all(cluster)
+    cluster.run(1.5)
+
+    assert [agent.lease_s > 0 for agent in cluster.core.state.agents] == [True] * 3
+    assert cluster.checker.running()[VM]
