@@ -89,6 +89,7 @@ def _copy_range(reader: int, writer: int, offset: int, size_bytes: int) -> int:
     Btrfs and XFS share the blocks instead. The first call is refused between file systems, and is
     missing if Python was built for an old libc. The second reports any other error too.
     """
-    with contextlib.suppress(OSError, AttributeError):
-        return os.copy_file_range(reader, writer, size_bytes, offset)
+    if hasattr(os, "copy_file_range"):
+        with contextlib.suppress(OSError):
+            return os.copy_file_range(reader, writer, size_bytes, offset)
     return os.sendfile(writer, reader, offset, size_bytes)
