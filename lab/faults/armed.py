@@ -11,7 +11,7 @@ import math
 import random
 from collections.abc import AsyncIterator, Mapping
 
-from cli.errors import Inconclusive, UsageError
+from cli.errors import CliError, Inconclusive, UsageError
 from cli.io.client import Client
 from lab.common.errors import LabError, UnknownNode
 from lab.common.polling import Poll
@@ -28,7 +28,7 @@ from lab.faults.operations import CallFault, OperationFault
 from lab.faults.options import OPTION_NAMES
 from lab.faults.roles import ROLES, is_role, resolve_targets
 from lab.faults.triggers import STEPS, Matches, Trigger, on_trigger
-from lab.faults.vm_targets import VM_ALTERNATIVES, fetch_switch_targets, refuse_vm
+from lab.faults.vm_targets import VM_ALTERNATIVES, fetch_switch_targets, refuse_client, refuse_vm
 from lab.faults.wires.faults import check_has_links
 from lab.net.fabric.layout import SUPERVISED
 from lab.process.home import LabRecord, read_record
@@ -137,7 +137,11 @@ class ArmedFault:
             return (hit[target],)
         api = Client(",".join(coordinator.api for coordinator in lab.coordinators) or lab.api)
         if kind is TargetKind.VM:
-            return ((await api.vm(target))["name"],)
+            try:
+                return ((await api.vm(target))["name"],)
+            except CliError:
+                refuse_client(lab, self.name, target)
+                raise
         if not self._row.role and any(program.name == target for program in lab.programs):
             return (target,)  # also a lone coordinator, which does not lead while it is paused
         if isinstance(self._sample, LinkFault) and not is_role(target):
@@ -149,6 +153,7 @@ class ArmedFault:
                 return (resolve(target, vms),)
         if self.name in VM_ALTERNATIVES and not is_role(target) and target != "coordinator":
             await refuse_vm(lab, self.name, target)
+        refuse_client(lab, self.name, target)
         victims = await resolve_targets(lab, target, api, self._random)
         return (",".join(victims),) if kind is TargetKind.GROUPS else victims
 

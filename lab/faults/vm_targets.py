@@ -36,15 +36,29 @@ class SwitchTarget:
 async def refuse_vm(
     lab: LabRecord, fault: str, target: str, error: type[LabError] = LabError
 ) -> None:
-    """Raise `error` with the remedy, if the coordinator knows a VM of this name."""
+    """Raise `error` with the remedy, if a VM or a named client has this name."""
     try:
         async with timeouts.timeout(LOOKUP_TIMEOUT_S):
             name = (await api_of(lab).vm(target))["name"]
     except (CliError, TimeoutError):
+        refuse_client(lab, fault, target, error)
         return  # the caller refuses it as an unknown host
     usual, exception, special = VM_ALTERNATIVES[fault]
     remedy = f"{advise(usual, name)}, or for {exception} {advise(special, name)}"
     raise error(f"{name} is a VM, and {fault} takes a node, a coordinator or the SAN: use {remedy}")
+
+
+def refuse_client(
+    lab: LabRecord, fault: str, target: str, error: type[LabError] = LabError
+) -> None:
+    """Raise `error` with the remedy, if a named client has this name."""
+    names = [client.name for client in running_clients(lab.state_dir)]
+    name = resolve(target, names)
+    if name in names:
+        raise error(
+            f"{name} is a named client, which has only a link, so {fault} does not apply: use a "
+            f"link fault, such as {advise('fault isolate', name)}, or run its program in a Linux VM"
+        )
 
 
 async def fetch_switch_targets(lab: LabRecord, names: Sequence[str]) -> dict[str, SwitchTarget]:

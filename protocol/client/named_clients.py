@@ -19,7 +19,7 @@ class ClientEntry:
     def in_namespaces(self, argv: Sequence[str], folder: str, *, enters_user: bool) -> list[str]:
         """Return the command that runs `argv` in `folder`."""
         as_user = ("--user", "--preserve-credentials") if enters_user else ()
-        enter = ("nsenter", f"--target={self.pid}", *as_user, "--net", "--mount", "--")
+        enter = ("nsenter", f"--target={self.pid}", *as_user, "--net", "--mount", "--uts", "--")
         return [*enter, "env", f"--chdir={folder}", *WITHOUT_PROXY, *argv]
 
     def in_container(self, argv: Sequence[str], folder: str, *, user: int, group: int) -> list[str]:

@@ -69,7 +69,7 @@ def hold_client(
     is_beside_lab = place is Place.BESIDE_LAB
     with contextlib.ExitStack() as held:
         sock = held.enter_context(_reach_switch(lab))
-        entry = _enter_namespaces() if place is Place.NEW_NAMESPACE else ClientEntry()
+        entry = _enter_namespaces(request.name) if place is Place.NEW_NAMESPACE else ClientEntry()
         client = held.enter_context(register(lab.state_dir, request.name, pool, entry))
         if place is Place.NEW_NAMESPACE:
             held.enter_context(emptied_afterwards(os.getpid()))
@@ -110,9 +110,10 @@ def _reach_switch(lab: LabRecord) -> socket.socket:
     raise NoSwitch(f"the VM switch has not started: see {advise('logs', NAME)}")
 
 
-def _enter_namespaces() -> ClientEntry:
+def _enter_namespaces(host_name: str) -> ClientEntry:
     try:
-        private_network.enter_namespaces(private_network.CLONE_NEWNS)
+        private_network.enter_namespaces(private_network.CLONE_NEWNS | private_network.CLONE_NEWUTS)
+        socket.sethostname(host_name)
     except OSError as error:
         raise LabError(
             f"cannot create the namespaces of a named client ({error.strerror}): "

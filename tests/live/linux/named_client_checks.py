@@ -108,6 +108,21 @@ async def test_address_resolves_back_to_its_name(lab, lasting):
     assert "name = lasting" in (await lab.ssh("db1", f"nslookup {lasting.address}")).stdout
 
 
+async def test_host_name_is_the_name_of_the_client(lasting):
+    own_address = "import socket; print(socket.gethostbyname(socket.gethostname()))"
+
+    assert (await lasting.run("uname -n")).stdout == "lasting\n"
+    assert (
+        await lasting.run([sys.executable, "-c", own_address])
+    ).stdout.strip() == lasting.address
+
+
+async def test_fault_of_a_host_or_a_guest_is_refused_for_a_client(lab, lasting):
+    for kind, options in (("kill", {}), ("shift-clock", {"offset": "1h"}), ("starve-cpu", {})):
+        with pytest.raises(Refused, match=r"lasting is a named client.*fault isolate lasting"):
+            await lab.fault(kind, lasting.name, **options)
+
+
 async def test_program_that_is_stopped_keeps_its_output_while_the_loop_runs(lab, lasting, tmp_path):
     """The program ends only once the test's event loop has seen it get SIGTERM."""
     asked = tmp_path / "asked"
