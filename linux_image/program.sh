@@ -27,13 +27,19 @@ prepare() {
     mount -t cgroup2 cgroup2 /sys/fs/cgroup
     insmod /lib/modules/program/*.ko
     cat /sys/firmware/qemu_fw_cfg/by_name/opt/hvlab/program/raw >/run/config.json
+    if [ ! -L /data/etc/mtab ] && [ ! -s /data/etc/mtab ]; then
+        mkdir -p /data/etc && ln -sf /proc/mounts /data/etc/mtab
+    fi
     install_files /sys/firmware/qemu_fw_cfg/by_name/opt/hvlab/files/raw || return 125
     echo 0 >/proc/sys/net/ipv4/ip_unprivileged_port_start
-    # Programs look up their own name when they start. A VM without a network gets no address.
+    echo 0 2147483647 >/proc/sys/net/ipv4/ping_group_range
+    # Programs look for their peers when they start. A VM without a network gets no address.
     tries=200
     while [ -n "$hvlab_dhcp" ] && [ ! -e /run/bound ] && [ $((tries -= 1)) -gt 0 ]; do
         usleep 50000
     done
+    # Until the adapter is connected, a program can at least bind to its own name, and reach itself.
+    [ -z "$hvlab_dhcp" ] || [ -e /run/bound ] || ip route add local "$hvlab_dhcp" dev lo table local
     # The console's shell greets first, so that it does not interrupt the program's output.
     while [ ! -e /run/has-prompt ] && [ $((tries -= 1)) -gt 0 ]; do usleep 50000; done
     # The lab may want the clock set, or the program held back, before that starts.

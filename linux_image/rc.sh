@@ -10,6 +10,10 @@ mount -t devpts devpts /dev/pts
 # A container image's program may start before DHCP has answered, and keeps the name that it reads.
 echo "${hvlab_name:-linux}" >/proc/sys/kernel/hostname
 echo "${hvlab_name:-linux}" >/etc/hostname
+if [ -n "$hvlab_name" ]; then # only such a guest has IPv6
+    echo "::1 localhost ip6-localhost ip6-loopback"
+    echo "${hvlab_dhcp:-127.0.1.1} $hvlab_name"
+fi >>/etc/hosts
 echo 1 >/proc/sys/vm/overcommit_memory
 
 # The file names start with a number, which puts each module after those that it needs.

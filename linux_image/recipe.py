@@ -133,7 +133,8 @@ if [ -n "$opt225" ]; then
 else
     ip address add "$ip/${mask:-24}" dev "$interface"
 fi
-echo "$announced ${hostname:-linux}" >>/etc/hosts
+own_line="$announced ${hostname:-linux}"
+[ "$own_line" = "$hvlab_dhcp $hvlab_name" ] || echo "$own_line" >>/etc/hosts
 [ -z "$router" ] || ip route add default via "${router%% *}" src "$announced"
 : >/run/bound
 [ ! -p /run/integration ] || echo 1<>/run/integration

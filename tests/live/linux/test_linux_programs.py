@@ -41,6 +41,25 @@ head -c 16 /dev/urandom | xxd -p
 echo $EPOCHREALTIME
 """
 CGI_REQUEST = b"GET /cgi-bin/now HTTP/1.0\r\n\r\n"
+ENTRY_POINT = """
+set -e
+cat /dev/fd/3 3</app.conf
+cat <(echo substituted)
+umask
+echo $HOME
+grep -c ' /dev/shm ' /etc/mtab
+awk '$1 == "SigIgn:" { print $2 }' /proc/1/status
+awk '$1 == "::1" { print $2 }' /etc/hosts
+grep -cw app /etc/hosts
+cat /proc/sys/net/ipv4/ping_group_range
+mkdir /state
+chown 70:70 /state
+echo user:x:70:70::/state:/busybox >/etc/passwd
+start-stop-daemon -S -n none -c 70:70 -a /busybox -- touch /state/own /dev/shm/own
+stat -c %u /state/own /dev/shm/own
+"""
+"""What the entry points of official images rely on, before and after they give up root."""
+
 BOOT_ID = "cat /proc/sys/kernel/random/boot_id"
 
 DIFFER_AFTER_RESETS = {
@@ -258,6 +277,20 @@ async def test_boot_keeps_the_faults_and_a_synced_write_to_a_file(lab):
     assert "hvlab_name=app" in (await lab.ssh("app", "cat /proc/cmdline")).stdout.split()
     stack = ["/busybox", "grep", "stack", "/proc/self/maps"]
     assert (await lab.exec("app", stack)).stdout != (await lab.exec("app", stack)).stdout
+
+
+async def test_program_has_what_docker_gives_an_entry_point(lab):
+    done = await lab.exec("app", ["/busybox", "sh", "-c", ENTRY_POINT])
+
+    assert done.stdout.splitlines() == [
+        *("original", "substituted", "0022", "/"),
+        "1",  # /etc/mtab lists the mounts
+        "0000000000000004",  # BusyBox itself ignores SIGQUIT; nothing else is inherited
+        "localhost",
+        "1",  # its own name has one address
+        "0\t2147483647",
+        *("70", "70"),
+    ]
 
 
 async def test_frozen_guest_is_silent_and_the_cluster_does_not_notice(lab):

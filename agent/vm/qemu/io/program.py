@@ -56,7 +56,7 @@ class ProgramSettings(Device):
             words.append(f"hvlab_name={self._host_name}")
             words.append("ipv6.disable=0")  # many servers fail if they cannot listen on [::]
             if spec.address:
-                words.append("hvlab_dhcp=1")
+                words.append(f"hvlab_dhcp={spec.address}")
         return words
 
     def child_fds(self) -> list[int]:
