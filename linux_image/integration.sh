@@ -2,23 +2,33 @@
 # Heartbeat, data exchange, readiness, time synchronization and the freeze of file systems.
 # See agent/vm/qemu/integration.py.
 # It starts few processes, as each dirties memory that a migration must send.
-# Its priority keeps the heartbeat going in a busy guest. The highest would starve the guest's
-# servers just after a migration, when it checks the clock and QEMU has yet to translate all code.
-renice -n -5 -p $$
 echo -1000 >/proc/self/oom_score_adj
-[ -p /run/integration ] || mkfifo /run/integration
+[ -p /run/integration ] || mkfifo /run/integration /run/silence
 exec 3<>/run/integration
 # shellcheck source=/dev/null
 . /etc/requests
 
-# Sleeps $1 times for $2 seconds, or until the host has a request, for which it raises no interrupt.
-# A line in the pipe means that the addresses or the readiness have changed.
+# The host raises no interrupt for a request, so this looks for one. It has the lowest priority:
+# after a migration QEMU must translate all code again, and the guest's servers are to come first.
+# A guest without time to spare finds the request at its next beat.
+watch_for_requests() {
+    while kill -0 $$ 2>/dev/null; do
+        read -r -t 0.2 _
+        ! has_request || echo request >&3
+    done <>/run/silence
+}
+watch_for_requests &
+renice -n 19 -p $!
+renice -n -5 -p $$ # keeps the heartbeat going in a busy guest
+
+# Sleeps $1 times for $2 seconds, or until the host has a request.
+# An empty line in the pipe means that the addresses or the readiness have changed.
 wait_for_news() {
     naps=$1
-    until read -r -t "$2" _ <&3; do
+    until read -r -t "$2" news <&3; do
         [ $((naps -= 1)) -gt 0 ] && ! has_request || return
     done
-    age=10
+    [ -n "$news" ] || age=10
 }
 
 # Writes all data to the disks, and holds back further writes. /run/frozen lists what to thaw.
@@ -136,14 +146,14 @@ while :; do
     fi
     if has_request || [ $file_systems != thawed ]; then
         age=0
-        read -r -t 0.02 _ <&3 && age=10
+        wait_for_news 1 0.02
     else
         if [ $is_rtc_stale = 1 ]; then # a reboot takes its time from there
             hwclock -u -w
             is_rtc_stale=0
         fi
         if [ $ready = 1 ]; then
-            wait_for_news 5 0.2
+            wait_for_news 1 1
         elif [ -e /run/started ] && [ $beat -lt 40 ]; then # a small program is about to listen
             wait_for_news 1 0.1
         else

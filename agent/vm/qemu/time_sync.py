@@ -14,6 +14,12 @@ STEP_MIN_S = 0.03
 LAG_MAX_S = 0.06
 """After a pause, the clock is read again and again until it cannot lag by more."""
 
+WARM_UP_S = 0.3
+"""After a migration, QEMU translates the code of the guest's servers again while clients wait.
+
+A correction starts programs, whose code would be translated in the same wait. So it comes later.
+"""
+
 SLEW_S = 0.005
 SLEW_INTERVAL_S = 10.0
 """Linux slews by 500 ppm, so it takes this long for `SLEW_S`."""

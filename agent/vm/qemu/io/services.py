@@ -25,9 +25,12 @@ from agent.vm.qemu.io.listened_ports import ListenedPorts
 from agent.vm.qemu.io.monitor import Monitor, Request
 from agent.vm.qemu.io.request_file import read_requests
 from agent.vm.qemu.requests import NO_REQUEST, REQUEST_AT, LabRequests, request_line
-from agent.vm.qemu.time_sync import Correction, TimeSync
+from agent.vm.qemu.time_sync import WARM_UP_S, Correction, TimeSync
 from protocol.names import VmName, VmSpec
 from protocol.vm_switch import vm_identity
+
+SERVE_INTERVAL_S = 0.002
+"""The worker wakes for every frame, which must not wait for the guest's report to be parsed."""
 
 READ_INTERVAL_S = 0.05
 FLAGS_INTERVAL_S = 0.2
@@ -61,12 +64,15 @@ class GuestServices(Device):
             self._ports = ListenedPorts(log.path.with_suffix(".ports"), spec)
         self._requests = LabRequests()
         self._read_requests()
+        self._served_s = 0.0
         self._read_s = 0.0
         self._is_pending = False
         self._has_old_report = False
         """The guest has reset, and its memory still has the report from before that."""
 
         self._time_sync = TimeSync()
+        self._warm_up_s = WARM_UP_S if config.is_incoming and spec.accelerator == "tcg" else 0.0
+        self._warm_at_s = math.inf
         self._flags = ""
         self._flags_s = 0.0
         self._flags_request = Request("", is_answered=True)
@@ -119,6 +125,10 @@ class GuestServices(Device):
     def serve(self, write_ram: WriteRam, now_ns: int, ran_s: float) -> None:
         """Follow the guest's report and the lab's file. Call it often while the guest may run."""
         now_s = now_ns / 1e9
+        if now_s - self._served_s < SERVE_INTERVAL_S:
+            return
+        self._served_s = now_s
+        self._warm_at_s = min(self._warm_at_s, now_s + self._warm_up_s)
         is_due = now_s - self._read_s >= READ_INTERVAL_S
         if is_due:
             self._read_s = now_s
@@ -184,7 +194,8 @@ class GuestServices(Device):
         # A restored guest forgets its last request by itself.
         is_restored = answer.expects_restore and not requests.expects_restore
         was_pending = self._is_pending
-        has_news = answer.applied != wanted or correction is not None or offset is None
+        needs_time = correction is not None or offset is None
+        has_news = answer.applied != wanted or (needs_time and now_s >= self._warm_at_s)
         self._is_pending = has_news and not is_restored
         # The request waits for a new report, so that a heal and its correction are one step.
         if self._is_pending and offset is not None:
