@@ -27,10 +27,10 @@ prepare() {
     mount -t cgroup2 cgroup2 /sys/fs/cgroup
     insmod /lib/modules/program/*.ko
     cat /sys/firmware/qemu_fw_cfg/by_name/opt/hvlab/program/raw >/run/config.json
+    install_files /sys/firmware/qemu_fw_cfg/by_name/opt/hvlab/files/raw || return 125
     if [ ! -L /data/etc/mtab ] && [ ! -s /data/etc/mtab ]; then
         mkdir -p /data/etc && ln -sf /proc/mounts /data/etc/mtab
     fi
-    install_files /sys/firmware/qemu_fw_cfg/by_name/opt/hvlab/files/raw || return 125
     echo 0 >/proc/sys/net/ipv4/ip_unprivileged_port_start
     echo 0 2147483647 >/proc/sys/net/ipv4/ping_group_range
     # Programs look for their peers when they start. A VM without a network gets no address.
