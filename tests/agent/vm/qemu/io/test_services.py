@@ -15,6 +15,7 @@ from agent.vm.qemu.io.monitor import Monitor
 from agent.vm.qemu.io.services import GuestServices
 from agent.vm.qemu.requests import NO_REQUEST
 from agent.vm.qemu.time_sync import WARM_UP_S
+from protocol.io.kernel import memfd_create
 from protocol.names import Fill, LinuxGuest, VmSpec
 from protocol.workload import LINUX_WORKLOAD
 
@@ -31,7 +32,7 @@ class ResumedGuest:
     def __init__(self, stack, *, is_incoming, applied="0 0"):
         self._applied = applied
         self._beat = 0
-        self._memory = os.memfd_create("ram")
+        self._memory = memfd_create("ram")
         stack.callback(os.close, self._memory)
         self.control = stack.enter_context(contextlib.closing(ControlBlock.create("test")))
         shared = SimpleNamespace(control=self.control, memory=SimpleNamespace(fd=self._memory))
