@@ -96,10 +96,14 @@ class Responder(Component):
         )
 
     def early_ping_at(self) -> float:
-        """Return when to ping the nodes to learn of their first leases, or infinity."""
+        """Return when to ping the nodes to learn of their first leases and routes, or infinity."""
         state = self._context.state
         if state.follows_full_stop and state.now < state.leading_since + state.cache.timing.delay_s:
-            has_all = all(agent.lease_s > 0 for agent in state.agents)
+            nodes = {agent.node for agent in state.agents}
+            has_all = all(
+                agent.lease_s > 0 and nodes <= {agent.node, *agent.reachable_peers}
+                for agent in state.agents
+            )
             return float("inf") if has_all else state.now + FIRST_LEASE_PING_S
         is_awaited = any(response.waits_for_leases for response in self._deferred_responses)
         if is_awaited and state.now < self._view_committed_at + state.cache.timing.delay_s:
