@@ -20,7 +20,7 @@ def linux_rows(vms: Iterable[Row]) -> list[Row]:
 
 
 class GuestResets:
-    """The steps of `lab/commands/guest_resets.py`. They do nothing if there is no `observer`."""
+    """The steps of `lab/faults/guest_resets.py`. They do nothing if there is no `observer`."""
 
     def __init__(self, observer: Command | None, vms: list[Row]) -> None:
         self._observer = observer

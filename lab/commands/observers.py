@@ -22,12 +22,12 @@ from cli.errors import CliError
 from cli.io.client import Client
 from cli.io.runner import run
 from lab.commands.clients import run_clients
-from lab.commands.guest_resets import Clocks, after_restore, before_restore, prepare_guests
 from lab.commands.labs import reach_lab
 from lab.commands.program_output import read_consoles, read_output
 from lab.common.errors import LabError
 from lab.common.polling import Poll
 from lab.faults.guest_requests import is_up_to_date
+from lab.faults.guest_resets import Clocks, after_restore, before_restore, prepare_guests
 from lab.net.clients.serial_console import recent_lines
 from lab.net.fabric.switch_config import switch_folder
 from lab.net.vmswitch.control import probe_port

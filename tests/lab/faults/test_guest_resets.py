@@ -1,7 +1,7 @@
 """After a reset the guests agree on the time, and no clock moves backwards."""
 
 from agent.vm.qemu.time_sync import Offset
-from lab.commands.guest_resets import Clocks, plan_clocks, saved_clocks
+from lab.faults.guest_resets import Clocks, plan_clocks, saved_clocks
 
 SAVED = Clocks(lab_offset_s=-100.0, offsets_s={"a": -100.0, "b": -100.0, "ahead": 500.0})
 RESTORED = {"a": -130.0, "b": -132.0, "ahead": 470.0}
