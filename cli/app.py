@@ -61,7 +61,7 @@ SUBJECTS: Mapping[str, Sequence[str]] = {
     "More testing tools": ("power", "incident", "whatif", "sim", "record", "check", "trace"),
     "Labs and this machine": (
         *("list", "logs", "topology", "hosts", "secret"),
-        *("schema", "image", "doctor", "completion"),
+        *("schema", "image", "cache", "doctor", "completion"),
     ),
 }
 """The sections of `hvlab --help`, in order. `python -m cli` has only some of these commands."""

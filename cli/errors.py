@@ -61,6 +61,10 @@ class NoRoomToSave(CliError):
 
     code = "no-space"
 
+    def __init__(self, cause: str, remedy: str) -> None:
+        super().__init__(f"nothing was stopped, because {cause}. {remedy}")
+        self.cause = cause
+
 
 class NoLinuxImage(CliError):
     """The Linux guest image is missing or damaged, or cannot be built."""

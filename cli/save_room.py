@@ -63,7 +63,5 @@ async def require_room(
     is_strict = (await api.get("/cluster"))["strict"]
     volumes = [] if is_strict else await api.get("/volumes")
     if shortages := find_shortages(vms, volumes, machine_free_bytes):
-        raise NoRoomToSave(
-            f"nothing was stopped, because {'; and '.join(shortages)}. Free up space, or first "
-            f"stop VMs with hvlab vm shut-down{alternative}"
-        )
+        remedy = f"Free up space, or first stop VMs with hvlab vm shut-down{alternative}"
+        raise NoRoomToSave("; and ".join(shortages), remedy)

@@ -13,7 +13,18 @@ from typing import TYPE_CHECKING
 import pytest
 
 from hvlab._plugin.hook_wrapper import hook_wrapper
-from hvlab._plugin.names import GAP, MARKER, OUTAGE, OVERDUE, REFUSED, SLOW, UNCHECKED, WARNING
+from hvlab._plugin.names import (
+    GAP,
+    KEPT,
+    MARKER,
+    OUTAGE,
+    OVERDUE,
+    REBUILD_VARIABLE,
+    REFUSED,
+    SLOW,
+    UNCHECKED,
+    WARNING,
+)
 from hvlab._plugin.progress import printers
 
 if TYPE_CHECKING:
@@ -42,6 +53,11 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         help="how Linux guests run in every lab whose topology does not say: emulated or under KVM",
     )
     parser.getgroup("hvlab").addoption(
+        "--hvlab-rebuild",
+        action="store_true",
+        help="run the set-up of every lab, and replace the labs that earlier runs have kept",
+    )
+    parser.getgroup("hvlab").addoption(
         "--hvlab-client",
         metavar="NAME",
         help="run the tests as a client of this name on the network of each lab's Linux guests; "
@@ -63,13 +79,15 @@ def pytest_configure(config: pytest.Config) -> None:
         raise pytest.UsageError(
             "--hvlab-client needs the plugin before any conftest.py: pass -p hvlab.plugin"
         )
+    # Through the environment, these also reach the labs of the user's own fixtures.
+    patch = pytest.MonkeyPatch()
+    config.add_cleanup(patch.undo)
     if accelerator := config.getoption("hvlab_accelerator", None):
         from hvlab._shared import ACCELERATOR_VARIABLE
 
-        # Through the environment it also reaches the labs of the user's own fixtures.
-        patch = pytest.MonkeyPatch()
         patch.setenv(ACCELERATOR_VARIABLE, accelerator)
-        config.add_cleanup(patch.undo)
+    if config.getoption("hvlab_rebuild", False):
+        patch.setenv(REBUILD_VARIABLE, "1")
 
     def print_progress(text: str) -> None:
         capture = config.pluginmanager.get_plugin("capturemanager")
@@ -155,6 +173,7 @@ def pytest_runtest_makereport(
 
 
 def pytest_terminal_summary(terminalreporter: "pytest.TerminalReporter") -> None:
+    _summarize(terminalreporter, KEPT, "kept labs")
     _summarize(terminalreporter, GAP, "gaps between hvlab and Windows")
     _summarize(terminalreporter, UNCHECKED, "what hvlab could not check")
     _summarize(terminalreporter, OUTAGE, "outages that were still allowed")
@@ -173,9 +192,9 @@ def _summarize(terminalreporter: "pytest.TerminalReporter", kind: str, title: st
                 if name == kind:
                     tests_by_text.setdefault(text, {})[report.nodeid] = None
     if tests_by_text:
-        terminalreporter.section(title, yellow=True)
+        terminalreporter.section(title, yellow=kind != KEPT)
     for text, tests in tests_by_text.items():
-        terminalreporter.line("\n    ".join((text, *tests)))
+        terminalreporter.line(text if kind == KEPT else "\n    ".join((text, *tests)))
 
 
 @pytest.fixture

@@ -5,7 +5,7 @@ Start at `__main__.py`, which adds the lab's commands to those of `cli`.
 * Running: `topology/` parses the description of a lab, such as those in `topologies/`. `deploy/`
   starts it with `process/` on the networks of `net/`, `containers/` does so in Docker, and `hosts/`
   across machines. `winrm/` and `console_host/` give access to it. `oci/` makes a VM's disk from a
-  container image.
+  container image, and `cache/` keeps a test's lab between runs.
 * Breaking: `faults/` breaks a running lab, and `incidents/` has known failures as scripts.
 * Using: `verify/` checks a cluster, `bench/` measures it, and `windows/` examines a user's Windows
   scripts and cluster designs.

@@ -71,6 +71,10 @@ def _marker_options(request: pytest.FixtureRequest) -> Mapping[str, Any]:
 
 
 def _create_lab(options: Mapping[str, Any], command: Command) -> Lab:
+    if "set_up" in options:
+        raise pytest.UsageError(
+            "the hvlab marker takes no set_up: write a fixture with `async with Lab(set_up=...)`"
+        )
     try:
         return Lab(**options, _command=command)
     except (TypeError, ValueError) as exc:

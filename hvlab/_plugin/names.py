@@ -13,3 +13,7 @@ WARNING = "hvlab warning"
 REFUSED = "hvlab refused connection"
 SLOW = "hvlab slow"
 IGNORED = "hvlab ignored"
+KEPT = "hvlab kept lab"
+
+REBUILD_VARIABLE = "HVLAB_REBUILD"
+"""If it is not empty, each set-up runs, and replaces its kept lab."""

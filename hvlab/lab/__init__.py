@@ -9,15 +9,17 @@ import asyncio
 import contextlib
 import os
 import tempfile
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 from types import TracebackType
 from typing import Any, Self
 
+from hvlab._set_up.inputs import Inputs, recording
 from hvlab._shared import in_thread
 from hvlab.errors import Refused, is_expected
 from hvlab.lab._faults import LabFaults
 from hvlab.lab._guests import LabGuests
+from hvlab.lab._kept import KeptLab
 from hvlab.lab._lifetime import FAILURE_LISTENERS, OPEN, Lifetime
 from hvlab.lab._scripts import LabScripts
 from hvlab.lab._vms import LabVms
@@ -54,6 +56,10 @@ class Lab(LabVms, LabFaults, LabGuests, LabScripts):
 
     Leaving the context raises `Inconclusive` if a script has met a gap between hvlab and Windows
     whose name is not among `accept_gaps`.
+
+    `set_up` is an async function that gets the new lab. Its result is kept on disk, and later runs
+    skip it: they start from a copy, with the guests' memory. The copy is used until the function,
+    a file that it uses, the topology or `cache_key` changes.
     """
 
     @classmethod
@@ -84,6 +90,8 @@ class Lab(LabVms, LabFaults, LabGuests, LabScripts):
         return lab
 
     def __enter__(self) -> Self:
+        if self._kept is not None:
+            raise TypeError("a lab with a set_up function needs `async with`")
         try:
             self._start()
         except BaseException:
@@ -115,10 +123,16 @@ class Lab(LabVms, LabFaults, LabGuests, LabScripts):
 
     async def __aenter__(self) -> Self:
         try:
-            await asyncio.to_thread(self._start)
+            is_restored = await asyncio.to_thread(self._start)
         except BaseException:
             self._stop()
             raise
+        if self._kept is not None and not is_restored:
+            try:
+                await self._set_up(self._kept)
+            except BaseException as error:
+                await self.__aexit__(type(error), error, error.__traceback__)
+                raise
         return self
 
     async def __aexit__(
@@ -133,21 +147,56 @@ class Lab(LabVms, LabFaults, LabGuests, LabScripts):
             self._stop()  # finish the cleanup even when cancelled, so that nothing is left running
             raise
 
-    def _start(self) -> None:
-        is_external = self._connection.is_external
+    def _start(self) -> bool:
+        """Return whether the lab is a copy of a kept one."""
+        connection = self._connection
         if LabClients.name_of_this_process:
             self._check_may_have_this_process()
-        started = self._connection.connect() if is_external else self._bring_up()
+        restored = None
+        if connection.is_external:
+            started = connection.connect()
+        else:
+            with self._topology_file() as topology:
+                restored = self._kept and self._kept.restore(connection, topology)
+                started = restored or connection.bring_up(topology, self._options)
+            connection.attach(started)
+        if connection.has_folder:
+            self._lifetime.gaps.follow(self.logs)
+        self._begin(started)
+        OPEN.append(self._lifetime)
+        return restored is not None
+
+    def _begin(self, started: Mapping[str, Any]) -> None:
         self.nodes = tuple(node["name"] for node in started["nodes"])
-        if not is_external and "winrm" in started:
+        if not self._connection.is_external and "winrm" in started:
             self.endpoints = _endpoints(started["winrm"])
         if LabClients.name_of_this_process:
             site = self._connection.find_site()
             self._lifetime.clients.add_this_process(site, self.api)
-        if self._connection.has_folder:
-            self._lifetime.gaps.follow(self.logs)
         self._lifetime.check.begin()
-        OPEN.append(self._lifetime)
+
+    async def _set_up(self, kept: KeptLab) -> None:
+        with recording() as inputs:
+            result = await kept.set_up(self)
+        if result is not None:
+            raise TypeError(
+                "set_up has returned a value, which the later runs would lack: return None, and "
+                "read what you need from the lab"
+            )
+        await self._lifetime.require_keepable()
+        await in_thread(lambda: self._keep(kept, inputs))
+
+    def _keep(self, kept: KeptLab, inputs: Inputs) -> None:
+        """Leave the lab as a later run will find it."""
+        self._lifetime.end_set_up()
+        self._forwards.end()
+        with self._topology_file() as topology:
+            started = kept.store(self._connection, topology, inputs)
+        if started is None:
+            self._lifetime.check.begin()
+        else:
+            self._connection.attach(started)
+            self._begin(started)
 
     def _check_may_have_this_process(self) -> None:
         if not self._connection.has_folder or self._fabric not in (None, "loopback"):
@@ -161,14 +210,14 @@ class Lab(LabVms, LabFaults, LabGuests, LabScripts):
                 "still runs: end that first, or run these tests apart from those of its fixture"
             )
 
-    def _bring_up(self) -> Mapping[str, Any]:
+    @contextlib.contextmanager
+    def _topology_file(self) -> Iterator[str]:
+        """Yield the topology as a command takes it."""
         with tempfile.NamedTemporaryFile("w", suffix=".yaml") as file:
-            topology = self._topology
-            if "\n" in topology:
-                file.write(topology)
+            if "\n" in self._topology:
+                file.write(self._topology)
                 file.flush()
-                topology = file.name
-            return self._connection.bring_up(topology, self._options)
+            yield file.name if "\n" in self._topology else self._topology
 
     def _stop(self) -> None:
         with contextlib.suppress(ValueError):

@@ -2,7 +2,7 @@
 
 import contextlib
 import os
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Any
 from urllib.parse import quote
@@ -14,6 +14,7 @@ from hvlab.io.guest_ports import PortForwards
 from hvlab.lab._check import Check
 from hvlab.lab._connection import Argument, Connection, Option, as_flags
 from hvlab.lab._gaps import Gaps
+from hvlab.lab._kept import KeptLab
 from hvlab.lab._lifetime import Lifetime
 from hvlab.remoting import WinrmEndpoint
 
@@ -44,6 +45,8 @@ class LabBase:
         check: bool = False,
         compare_memory: bool = True,
         accept_gaps: Iterable[str] = (),
+        set_up: Callable[[Any], Awaitable[object]] | None = None,
+        cache_key: object = None,
         _command: Command | None = None,
     ) -> None:
         if nodes is not None and topology is not None:
@@ -54,9 +57,13 @@ class LabBase:
         names = (f"node{number}: {{memory: 1GiB}}" for number in range(1, count + 1))
         self._topology = os.fspath(topology or OF_NODES.format(nodes=", ".join(names)))
         self._fabric = fabric
-        self._options = as_flags(
-            dict(personality=personality, strict=strict, fabric=fabric, relay=relay, winrm=winrm)
+        options = dict(
+            personality=personality, strict=strict, fabric=fabric, relay=relay, winrm=winrm
         )
+        self._options = as_flags(options)
+        if set_up is None and cache_key is not None:
+            raise ValueError("cache_key needs set_up: only the lab of a set-up function is kept")
+        self._kept = None if set_up is None else KeptLab(set_up, cache_key, options)
         self._connection = Connection(is_compose=fabric == "compose", shared_owner=_command)
         self._lifetime = Lifetime(
             self._connection,

@@ -11,6 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
+from hvlab._set_up.inputs import note_arguments
 from hvlab._shared import BATCH, Command, CommandPool, Site, find_site, in_thread
 from hvlab.errors import LabError, Refused, is_expected
 from hvlab.io.api import Api
@@ -81,20 +82,23 @@ class Connection:
 
     def bring_up(self, topology: str, options: list[str]) -> Mapping[str, Any]:
         """Start a new lab, and return what `hvlab up` has printed. Blocks."""
-        if not self.is_compose:
-            self.owner.start()
-            self._site = Site(name=self.name, env=self.owner.env)
         started: Mapping[str, Any] = self.owner.ask("up", topology, "--name", self.name, *options)
+        return started
+
+    def attach(self, started: Mapping[str, Any]) -> None:
+        """Reach the lab that the owner has started, or has started again. Blocks."""
         self.url = started["api"]
         self.logs = Path(started["state_dir"]) / "logs"
         self._open(tuple(coordinator["api"] for coordinator in started["coordinators"]))
         if self.is_compose:
             self._use_site(Site(container=started["container"], env=self.owner.env))
-        return started
+        else:
+            self._site = Site(name=self.name, env=self.owner.env)
 
     def _open(self, urls: tuple[str, ...]) -> None:
         self.urls = urls
         self.api = Api(urls)
+        self.pool.end()
         self.pool.start()
 
     def close(self) -> None:
@@ -128,6 +132,7 @@ class Connection:
     async def run(self, *words: Argument, **options: Option) -> Any:
         """See `Lab.run`."""
         arguments = [as_word(word) for word in words]
+        note_arguments([*arguments, *as_flags(options)])
         if any(words[: len(command)] == command for command in SITE_COMMANDS):
             site = await in_thread(self.find_site)
             return await self._site_pool.ask(*arguments, *site.selector, *as_flags(options))

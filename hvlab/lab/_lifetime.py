@@ -88,6 +88,29 @@ class Lifetime:
 
         self._calls_before_test: int | None = None
 
+    # ---- After a set-up whose lab is to be kept
+
+    async def require_keepable(self) -> None:
+        """What lives in this process, or in the lab's list of faults, would not be in a copy."""
+        if self._baseline is not None:
+            raise Refused("call reset_between_tests() in the fixture, after set_up has ended")
+        if faults := (await self.connection.run("fault", "list"))["faults"]:
+            raise Refused(
+                f"set_up has left the fault {faults[0]['fault']} active, which a kept lab cannot "
+                "have: heal it, or inject it in the fixture after set_up has ended"
+            )
+
+    def end_set_up(self) -> None:
+        """Raise the verdicts on the set-up, and end its clients and its checker."""
+        self.connection.finish_commands(PENDING_TIMEOUT_S)
+        self._judge(needs_evidence=False, keeps_shared=False)
+        self.clients.end()
+        self.check.abandon()
+        self.check.process = None
+        self.faults.all.clear()
+        self.injected.clear()
+        self.client_results.clear()
+
     # ---- Before a test
 
     async def take_baseline(self, *, has_real_time: bool) -> None:

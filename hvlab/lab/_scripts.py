@@ -7,6 +7,7 @@ import tempfile
 from collections.abc import Iterable
 from pathlib import Path
 
+from hvlab._set_up.inputs import note_arguments
 from hvlab._shared import Call, read_calls
 from hvlab.errors import Refused, is_expected
 from hvlab.io.shell import run_shell
@@ -42,6 +43,7 @@ class LabScripts(LabBase):
             raise ValueError("arguments need a script file: pass it as a Path, not as a str")
         else:
             source = ["--command", script]
+        note_arguments(source)
         transcript = bytearray()
         self._lifetime.transcripts.append((source[1], transcript))
         gaps = self._lifetime.gaps

@@ -6,6 +6,7 @@ from typing import Any, Unpack
 from urllib.parse import quote
 
 from hvlab._plugin.progress import announce_if_slow
+from hvlab._set_up.inputs import note_given
 from hvlab._shared import convert_image, in_thread, pack_files, require_units
 from hvlab.errors import Failed, Inconclusive, Refused, Unreachable, is_expected
 from hvlab.lab._new_vm import RESOURCE_PREFIXES, NewVm, translate
@@ -14,6 +15,8 @@ from hvlab.options import MigrateOptions, VmOptions
 from hvlab.state import Migration, Vm, read
 
 __tracebackhide__ = is_expected
+
+FILE_OPTIONS = ("container_image", "files", "disk_image", "kernel", "initrd", "iso")
 
 
 class LabVms(LabObservation):
@@ -42,6 +45,7 @@ class LabVms(LabObservation):
         ```
         """
         new = translate(more)
+        note_given({"workload": workload, **{key: new.fields.get(key) for key in FILE_OPTIONS}})
         if files := new.fields.get("files"):
             new.fields["files"] = await in_thread(lambda: pack_files(files))
         if image := new.fields.get("container_image"):

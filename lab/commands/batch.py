@@ -34,7 +34,7 @@ def batch(as_json: Json = False) -> None:
     with contextlib.ExitStack() as process:
         runner = ReapingRunner(process, not_applied_at)
         for args in _read_commands():
-            if args[0] == "up":
+            if args[0] == "up" or args[:2] == ["cache", "restore"]:
                 process.enter_context(
                     use_fork_server()
                 )  # shared by all later labs; it starts in the background

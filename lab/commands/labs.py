@@ -237,7 +237,7 @@ def progress_printer(as_json: bool) -> Callable[[str], None]:
     return note
 
 
-def _parse_personality(text: str) -> str:
+def parse_personality(text: str) -> str:
     name = text.lower().replace(" ", "")
     if name not in PERSONALITIES:
         raise typer.BadParameter(
@@ -250,7 +250,7 @@ PersonalityOption = Annotated[
     str | None,
     typer.Option(
         metavar="VERSION",
-        parser=_parse_personality,
+        parser=parse_personality,
         help=f"Windows Server version to emulate: {', '.join(PERSONALITIES)}. Nodes that name "
         "their own keep it. Default: as in the topology, else 2008r2.",
     ),

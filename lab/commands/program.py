@@ -40,6 +40,7 @@ COMMAND_MODULES = {
     "lab.commands.compare": ("compare",),
     "lab.commands.traces": ("trace",),
     "lab.commands.completion.command": ("completion", "complete-line"),
+    "lab.commands.cache": ("cache",),
     "lab.commands.machine": ("doctor", "image"),
 }
 

@@ -12,14 +12,18 @@ HERE = Path(__file__).parent
 IMAGE = HERE / "postgres.tar"
 
 
+async def set_up(lab):
+    """Runs once. Later test runs start from its result, until it or the image changes."""
+    await lab.create_vm("db", container_image=IMAGE)
+    async with await connect(lab) as db:
+        await db.execute("CREATE TABLE orders (number integer)")
+    await lab.ssh("db", "sync")
+
+
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def lab():
-    """Boot once. Each test starts with PostgreSQL running, and an empty table."""
-    async with Lab(topology=HERE / "cluster.yaml") as lab:
-        await lab.create_vm("db", container_image=IMAGE)
-        async with await connect(lab) as db:
-            await db.execute("CREATE TABLE orders (number integer)")
-        await lab.ssh("db", "sync")
+    """Each test starts with PostgreSQL running, and an empty table."""
+    async with Lab(topology=HERE / "cluster.yaml", set_up=set_up) as lab:
         await lab.reset_between_tests()
         yield lab
 

@@ -20,22 +20,25 @@ exec redis-server sentinel.conf --sentinel
 """
 
 
+async def set_up(lab):
+    for vm in VMS:
+        await lab.create_vm(vm, container_image=HERE / "redis.tar", command=["sh", "-c", START])
+    # The guests can use the test's addresses too, so Sentinel announces ones that work here.
+    primary, *replicas = [await lab.wait_for_port(vm, 6379) for vm in VMS]
+    for replica in replicas:
+        Redis(*replica).replicaof(*primary)
+    await lab.expect(lambda _: Redis(*primary).info()["connected_slaves"] == 2)
+    sentinels = [Redis(*await lab.wait_for_port(vm, 26379)) for vm in VMS]
+    for each in sentinels:
+        each.sentinel_monitor("orders", *primary, quorum=2)
+        each.sentinel_set("orders", "down-after-milliseconds", 3000)
+        each.sentinel_set("orders", "failover-timeout", 10000)
+    await lab.expect(lambda _: all(map(knows_its_peers, sentinels)), within_s=60)
+
+
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def lab():
-    async with Lab(topology=HERE / "cluster.yaml") as lab:
-        for vm in VMS:
-            await lab.create_vm(vm, container_image=HERE / "redis.tar", command=["sh", "-c", START])
-        # The guests can use the test's addresses too, so Sentinel announces ones that work here.
-        primary, *replicas = [await lab.wait_for_port(vm, 6379) for vm in VMS]
-        for replica in replicas:
-            Redis(*replica).replicaof(*primary)
-        await lab.expect(lambda _: Redis(*primary).info()["connected_slaves"] == 2)
-        sentinels = [Redis(*await lab.wait_for_port(vm, 26379)) for vm in VMS]
-        for each in sentinels:
-            each.sentinel_monitor("orders", *primary, quorum=2)
-            each.sentinel_set("orders", "down-after-milliseconds", 3000)
-            each.sentinel_set("orders", "failover-timeout", 10000)
-        await lab.expect(lambda _: all(map(knows_its_peers, sentinels)), within_s=60)
+    async with Lab(topology=HERE / "cluster.yaml", set_up=set_up) as lab:
         await lab.reset_between_tests()
         yield lab
 

@@ -20,15 +20,18 @@ exec redis-server sentinel.conf --sentinel
 """
 
 
+async def set_up(lab):
+    for vm in VMS:
+        await lab.create_vm(vm, container_image=HERE / "redis.tar", command=["sh", "-c", START])
+    async with await lab.add_client("setup") as setup:
+        for vm in VMS:
+            await until(setup, f"-h {vm} -p 26379 info sentinel", "slaves=2,sentinels=3")
+            await until(setup, f"-h {vm} info replication", "role:master|link_status:up")
+
+
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def lab():
-    async with Lab(topology=HERE / "cluster.yaml") as lab:
-        for vm in VMS:
-            await lab.create_vm(vm, container_image=HERE / "redis.tar", command=["sh", "-c", START])
-        async with await lab.add_client("setup") as setup:
-            for vm in VMS:
-                await until(setup, f"-h {vm} -p 26379 info sentinel", "slaves=2,sentinels=3")
-                await until(setup, f"-h {vm} info replication", "role:master|link_status:up")
+    async with Lab(topology=HERE / "cluster.yaml", set_up=set_up) as lab:
         await lab.reset_between_tests()
         yield lab
 

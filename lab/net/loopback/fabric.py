@@ -197,6 +197,11 @@ def _in_use(home: Home, lab: str, starting_lab: str) -> bool:
     return record is not None or home.is_starting(lab)
 
 
+def has_listener_near(api: str) -> bool:
+    """Return whether the addresses of the lab that had this API are in use."""
+    return _has_listener(int(api.split(".")[1]))
+
+
 def _has_listener(octet: int) -> bool:
     """Return whether a program listens on an address with this second octet.
 

@@ -130,6 +130,7 @@ class Bash:
         for name, source in SHARED_FILES.items():
             shutil.copy(ROOT / source, work / name)
         environment = self.cli.env | {
+            "HVLAB_KEPT_LABS": str(work / "kept-labs"),
             "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",
             "SERVER": str(server),
         }

@@ -74,10 +74,16 @@ def project(tmp_path_factory):
     ],
 )
 def test_example_passes(project, tmp_path, name):
+    settings = {
+        "HVLAB_HOME": str(tmp_path / "home"),
+        "HVLAB_KEPT_LABS": str(project / "kept-labs"),
+        VARIABLE: str(project / "cache"),
+    }
+
     done = subprocess.run(
         [sys.executable, "-m", "pytest", "-q", "--basetemp", tmp_path / "pytest", "-k", name],
         cwd=project,
-        env={**os.environ, "HVLAB_HOME": str(tmp_path / "home"), VARIABLE: str(project / "cache")},
+        env={**os.environ, **settings},
         capture_output=True,
         text=True,
         check=False,

@@ -43,6 +43,7 @@ def run_example(tmp_path, file):
     settings = {
         "HOME": str(tmp_path),
         "HVLAB_HOME": str(tmp_path / "home"),
+        "HVLAB_KEPT_LABS": str(tmp_path / "kept-labs"),
         VARIABLE: str(tmp_path / "cache"),
         IMAGE_VARIABLE: str(require_image().folder),
     }

@@ -7,17 +7,18 @@ CHANGES_NOTHING = """
     group list, group show, group refresh, resource list, resource show, affinity list,
     group-set list, disk list, disk show, csv list, csv show, csv check, job list, network list,
     network show, network probe, switch list, incident list, incident show, trace show,
-    topology list, topology show, topology processors, topology collector, image show
+    topology list, topology show, topology processors, topology collector, image show,
+    cache list
 """
 
 REASONS = {
     "It changes nothing.": CHANGES_NOTHING,
     "It writes only files of this machine.": """
         record, trace record, trace import, topology compose, topology import, secret create,
-        image build, image convert, cluster backup, hosts init, hosts backup
+        image build, image convert, cluster backup, hosts init, hosts backup, cache clear
     """,
     "It runs labs or simulations of its own.": """
-        demo, play, chaos, bench, experiment, rehearse, whatif, sim
+        demo, play, chaos, bench, experiment, rehearse, whatif, sim, cache restore, cache store
     """,
     "It is a session or a client, whose effect is that of the commands in it.": """
         batch, shell, console, sconfig, client, vm ssh, vm console
