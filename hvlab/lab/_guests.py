@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Any
 
+from hvlab._plugin.progress import REPORT_INTERVAL_S, announce_if_slow
 from hvlab._shared import SERVICES, host_label, in_thread
 from hvlab.errors import Refused, is_expected
 from hvlab.io.guest_ports import PortProbe, find_port
@@ -35,7 +36,8 @@ class LabGuests(LabBase):
         ```
         """
         await self._refuse_in_containers("ssh sessions")
-        result = await run_ssh(self.name, vm, command, within_s)
+        with announce_if_slow(f"waiting for {vm} to boot and run {command!r}", REPORT_INTERVAL_S):
+            result = await run_ssh(self.name, vm, command, within_s)
         if check and result.exit_code:
             raise CommandFailed(result)
         return result
@@ -53,7 +55,8 @@ class LabGuests(LabBase):
         ```
         """
         script = await self._exec_script(await self._vm_row(vm), command)
-        result = await run_in_program(self.name, vm, script, within_s)
+        with announce_if_slow(f"waiting for {vm} to boot and run {command!r}", REPORT_INTERVAL_S):
+            result = await run_in_program(self.name, vm, script, within_s)
         if check and result.exit_code:
             raise CommandFailed(result)
         return result

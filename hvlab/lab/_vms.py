@@ -5,7 +5,7 @@ import contextlib
 from typing import Any, Unpack
 from urllib.parse import quote
 
-from hvlab._plugin.progress import announce_if_slow
+from hvlab._plugin.progress import Wait, announce_if_slow
 from hvlab._set_up.inputs import note_given
 from hvlab._shared import convert_image, in_thread, pack_files, require_units
 from hvlab.errors import Failed, Inconclusive, Refused, Unreachable, is_expected
@@ -158,7 +158,7 @@ class LabVms(LabObservation):
         return await self._result_of(migration.attempt, vm, within_s)
 
     async def _result_of(self, number: int, vm: str, within_s: float) -> Migration:
-        deadline = asyncio.get_running_loop().time() + within_s
+        wait = Wait(within_s)
         while True:
             with contextlib.suppress(Unreachable):  # the test may have killed the coordinator
                 record = await self._api.get(f"/attempts/{number}")
@@ -167,8 +167,10 @@ class LabVms(LabObservation):
                     if cause := record.get("memory_lost"):
                         raise Failed(f"{vm} lost its memory: {cause}", "memory-lost")
                     return read(Migration, record)
-            if asyncio.get_running_loop().time() >= deadline:
+            if wait.has_expired:
                 raise Inconclusive(
                     f"migration {number} of {vm} is still running after {within_s:g} s"
                 )
+            if wait.is_report_due:
+                wait.report(f"the end of migration {number} of {vm}")
             await asyncio.sleep(LOOK_EVERY_S)
