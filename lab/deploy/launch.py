@@ -392,9 +392,12 @@ class Launch:
         wanted = san_launching.requested_portals(self.layout)
         # A SAN in its own network namespace is out of other users' reach.
         access = ("--trust", "0.0.0.0/0") if SAN in self.layout.namespaces else ("--owner-only",)
+        topology = self.topology
+        if self.record.sans:
+            topology = san_launching.named_as(topology, self.record.san)
 
         def argv(portals: Sequence[str]) -> tuple[str, ...]:
-            values = san_launching.san_options(self.topology, state_dir, portals, chap)
+            values = san_launching.san_options(topology, state_dir, portals, chap)
             return (*self.programs.san, *values, *access)
 
         started = self._spawn(SAN, argv(wanted))
@@ -407,7 +410,7 @@ class Launch:
             argv=argv(wanted),
             ready={},
             portals=(),
-            target=san_launching.target_name(self.topology),
+            target=san_launching.target_name(topology),
         )
         self._update_record(sans=(record,))
         reported = await wait_until_ready(started, self.ready_within_s)

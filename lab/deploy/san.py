@@ -23,6 +23,15 @@ def initiator_name(topology: Topology, node: str) -> str:
     return f"{IQN_PREFIX}:{topology.name.lower()}.{node}"
 
 
+def named_as(topology: Topology, san: SanRecord) -> Topology:
+    """Return the topology under the name that it had when this SAN first ran.
+
+    The ids of the LUNs derive from that name, so a lab's copy under another name must keep it.
+    """
+    name = san.target.removeprefix(f"{IQN_PREFIX}:").removesuffix(f".{SAN}")
+    return topology.model_copy(update={"name": name})
+
+
 def lun_ids(topology: Topology) -> dict[str, str]:
     """Return the ids that the SAN assigns to its LUNs, by name.
 
@@ -81,7 +90,9 @@ def agent_options(
     topology: Topology, layout: Layout, node: str, san: SanRecord | None, chap: Sequence[str]
 ) -> tuple[str, ...]:
     """Return the agent's options for the running SAN; empty if there is none."""
-    return () if san is None else initiator_options(topology, layout, node, san.portals, chap)
+    if san is None:
+        return ()
+    return initiator_options(named_as(topology, san), layout, node, san.portals, chap)
 
 
 def initiator_options(

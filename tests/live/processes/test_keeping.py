@@ -90,9 +90,9 @@ def test_every_kind_of_vm_resumes_as_it_was_in_the_lab_and_in_its_copy(lab, tmp_
 
     copy = Cli(tmp_path, TOPOLOGY)
     shutil.copytree(
-        lab.home.folder("r"), copy.home.folder("r"), ignore=shutil.ignore_patterns("*.sock")
+        lab.home.folder("r"), copy.home.folder("other"), ignore=shutil.ignore_patterns("*.sock")
     )
-    with copy.running("--name", "r"):
+    with copy.running("--name", "other"):
         assert places(copy) == before
         assert copy.data("quorum", "show")["witness"]["counted"]
     assert digests(lab.home.root) == original
