@@ -127,9 +127,11 @@ class Lab(LabVms, LabFaults, LabGuests, LabScripts):
         except BaseException:
             self._stop()
             raise
-        if self._kept is not None and not is_restored:
+        if self._kept is not None:
             try:
-                await self._set_up(self._kept)
+                if not is_restored:
+                    await self._set_up(self._kept)
+                await self._lifetime.begin_after_set_up()
             except BaseException as error:
                 await self.__aexit__(type(error), error, error.__traceback__)
                 raise

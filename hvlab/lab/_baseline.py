@@ -80,6 +80,10 @@ async def find_beginning(api: Api, baseline: Baseline) -> Beginning:
         if time.monotonic() > deadline:
             raise Failed(f"{late[0]} was restored, but is not ready: see {advise('why', late[0])}")
         await asyncio.sleep(POLL_INTERVAL_S)
+    return await read_present(api)
+
+
+async def read_present(api: Api) -> Beginning:
     newest = await api.get("/log", limit=1)
     return Beginning(time.time(), newest[-1]["index"] if newest else 0)
 

@@ -23,6 +23,7 @@ from hvlab.lab._baseline import (
     Beginning,
     Commands,
     find_beginning,
+    read_present,
     return_to_baseline,
     take_baseline,
 )
@@ -110,6 +111,10 @@ class Lifetime:
         self.faults.all.clear()
         self.injected.clear()
         self.client_results.clear()
+
+    async def begin_after_set_up(self) -> None:
+        """To a test, the restart of the nodes from a kept lab is no failure of theirs."""
+        self.beginning = await read_present(self.connection.api)
 
     # ---- Before a test
 

@@ -14,6 +14,13 @@ import pytest
 from hvlab import Lab, Refused
 
 NOTE = Path(__file__).with_name("note.txt")
+TOPOLOGY = """
+name: kept
+timing: {threshold: 20}
+networks: {lan: {subnet: 10.0.1.0/24, gateway: true}}
+nodes: {node1: {memory: 256MiB}}
+san: {luns: [{name: data1, size: 256MiB, use: volume}]}
+"""
 
 
 @pytest.fixture(autouse=True)
@@ -34,7 +41,7 @@ def run_cache_command(verb):
 
 
 async def set_up(lab):
-    await lab.create_vm(NOTE.read_text(), "16MiB")
+    await lab.create_vm(NOTE.read_text(), "16MiB", disk="1MiB")
 
 
 @pytest.fixture
@@ -42,8 +49,9 @@ def start(caplog):
     """Open a lab, check that it has the result of the set-up, and return the summary's line."""
 
     async def start_lab(**options):
-        async with Lab(nodes=1, set_up=set_up, **options) as lab:
+        async with Lab(topology=TOPOLOGY, set_up=set_up, **options) as lab:
             assert (await lab.vm(NOTE.read_text())).state == "Online"
+            assert await lab.events(id=1135) == []
         return [line for line in caplog.messages if "::set_up: " in line][-1]
 
     return start_lab
