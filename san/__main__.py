@@ -66,6 +66,12 @@ def parse_args() -> argparse.Namespace:
         "default without --chap-file",
     )
     parser.add_argument(
+        "--temporary",
+        action="store_true",
+        help="leave flushed data in this machine's page cache; it outlasts the SAN's process, but "
+        "not a crash of the machine",
+    )
+    parser.add_argument(
         "--trust",
         action="append",
         default=[],

@@ -21,7 +21,7 @@ from lab.deploy.copying import NOT_DATA
 from lab.deploy.settling import api_of, until_settled
 from lab.faults.guest_resets import Clocks, after_restore, before_restore, prepare_guests
 from lab.net.loopback.fabric import has_listener_near
-from lab.process.home import RESUME_LIST, Home, LabRecord, find_record
+from lab.process.home import RESUME_LIST, TEMPORARY_COPY, Home, LabRecord, find_record
 from lab.topology.topology import Topology, dump_topology
 from protocol.api.vms import Vm
 from protocol.io.os_errors import in_words
@@ -33,7 +33,7 @@ API_TIMEOUT_S = 30.0
 HELD_LIST = f"{RESUME_LIST}.held"
 """Under this name, the start leaves the VMs saved until their guests' clocks are held."""
 
-KEPT_FILES = ("lab.json", HELD_LIST, "ssh-key", "ssh-key.pub")
+KEPT_FILES = ("lab.json", HELD_LIST, TEMPORARY_COPY, "ssh-key", "ssh-key.pub")
 """The guests have the ssh key in their memory. Each start creates the other secrets anew."""
 
 FIRST_RUN = "no lab is kept for this set-up"
@@ -147,6 +147,7 @@ async def keep(
         await supervisor.stop_lab(record, keep=True)
         with contextlib.suppress(FileNotFoundError):  # no VM was running
             (record.state_dir / RESUME_LIST).rename(record.state_dir / HELD_LIST)
+        (record.state_dir / TEMPORARY_COPY).touch()
         manifest = Manifest(
             set_up=request.set_up.name,
             built_at=time.time(),

@@ -26,6 +26,7 @@ from lab.net.relay import plan as relay_plan
 from lab.net.relay.plan import RELAY
 from lab.process.home import (
     RELAY_SOCKET,
+    TEMPORARY_COPY,
     CoordinatorRecord,
     LabRecord,
     NodeRecord,
@@ -392,13 +393,15 @@ class Launch:
         wanted = san_launching.requested_portals(self.layout)
         # A SAN in its own network namespace is out of other users' reach.
         access = ("--trust", "0.0.0.0/0") if SAN in self.layout.namespaces else ("--owner-only",)
+        # Otherwise the first flush would wait for the whole copy to reach the machine's disk.
+        temporary = ("--temporary",) if (self.folder / TEMPORARY_COPY).exists() else ()
         topology = self.topology
         if self.record.sans:
             topology = san_launching.named_as(topology, self.record.san)
 
         def argv(portals: Sequence[str]) -> tuple[str, ...]:
             values = san_launching.san_options(topology, state_dir, portals, chap)
-            return (*self.programs.san, *values, *access)
+            return (*self.programs.san, *values, *access, *temporary)
 
         started = self._spawn(SAN, argv(wanted))
         record = SanRecord(

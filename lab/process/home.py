@@ -59,6 +59,9 @@ RELAY_SOCKET = "relay.sock"
 PROVISIONING = "provisioning"
 FAULT_LIST = "faults.json"
 RESUME_LIST = "resume.json"
+TEMPORARY_COPY = "temporary-copy"
+"""Marks a copy of a kept lab, which ends with the test run that has made it."""
+
 WINRM_HOST, WINRM_USER = "127.0.0.1", "Administrator"
 NEVER_STARTED = 2**62
 """A start time that no process has, and after which none has started."""

@@ -50,6 +50,8 @@ class LunFile:
         self._record_lock = threading.Lock()
         self._saved: ReservationRecord | None = None
         self._unsynced: str | None = None
+        self.is_temporary = False
+        """The file need not outlast a crash of the machine, so a flush leaves it in the cache."""
 
     # ---- create, open and close
 
@@ -181,6 +183,8 @@ class LunFile:
         """
         self._check_synced()
         self.check_present()
+        if self.is_temporary:
+            return
         try:
             os.fdatasync(self._file)
         except OSError as error:

@@ -75,6 +75,8 @@ async def _serve(args: argparse.Namespace) -> None:
         part.mkdir(mode=0o700, parents=True, exist_ok=True)
     evidence = WriteLog(args.state_dir / "evidence")
     files = {name: _open_lun(folder / f"{name}.img", size) for name, size in args.luns.items()}
+    for file in files.values():
+        file.is_temporary = args.temporary
     ids = {name: unit_id(config.name, name) for name in files}
     units = {
         lun: LogicalUnit(

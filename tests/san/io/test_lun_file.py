@@ -45,6 +45,20 @@ def test_what_is_written_in_pieces_is_read(path: Path) -> None:
         assert read(file, 2, 3) == bytes(512) + b"a" * 300 + b"b" * 212 + b"c" * 512
 
 
+@pytest.mark.parametrize(("is_temporary", "syncs"), [(False, 1), (True, 0)])
+def test_only_a_temporary_file_is_flushed_without_a_sync(path, monkeypatch, is_temporary, syncs):
+    flushed = []
+    monkeypatch.setattr(os, "fdatasync", flushed.append)
+    with LunFile.open(path) as file:
+        file.is_temporary = is_temporary
+        file.write(0, [b"a" * 512])
+        file.flush()
+
+    assert len(flushed) == syncs
+    with LunFile.open(path) as file:
+        assert read(file, 0, 1) == b"a" * 512
+
+
 def test_fua_write_uses_fdatasync_without_rwf_flags(
     path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
