@@ -7,6 +7,7 @@ import pytest
 
 from hvlab._set_up.fingerprint import Fingerprint
 
+MAIN_MODULE = "test_app"
 PROJECT = {
     "test_app.py": """
 import dataclasses, functools, os, pathlib
@@ -77,10 +78,10 @@ def fingerprint(tmp_path_factory, monkeypatch):
         monkeypatch.syspath_prepend(folder)
         importlib.invalidate_caches()
         try:
-            module = importlib.import_module("test_app")
+            module = importlib.import_module(MAIN_MODULE)
             return Fingerprint(module.set_up, folder)
         finally:
-            for name in ("test_app", "helpers"):
+            for name in (MAIN_MODULE, "helpers"):
                 sys.modules.pop(name, None)
 
     return of_project
