@@ -40,9 +40,9 @@ from coordinator.vms.io.schemas import (
     HighAvailabilityReport,
     MoveVmBody,
     RenameVmBody,
-    StartBody,
     VmNamed,
     VmSettingsBody,
+    VmStartBody,
 )
 from coordinator.vms.lifecycle import DeleteVm, StartVm, StopVm
 from coordinator.vms.reconfigure import MoveStoppedVm, RenameVm, SetDefaultPaths, SetVm
@@ -218,7 +218,7 @@ class VmHandlers:
         vm = VmName(call.path_params["vm"])
         return with_vm(self._core, await self._core.ask(SetVmRole(vm, False), OK), vm)
 
-    @route("POST", "/vms/{vm}/start", Vm, ACCEPTED, body=StartBody)
+    @route("POST", "/vms/{vm}/start", Vm, ACCEPTED, body=VmStartBody)
     async def start_vm(self, call: Call) -> Reply:
         """Start a VM; returns before it is running."""
         vm = VmName(call.path_params["vm"])
@@ -226,7 +226,7 @@ class VmHandlers:
         files = (row["kernel"], row["initrd"]) if row and row["state"] != "Online" else (None, None)
         if refusal := await self._check_boot_files(*files):
             return refusal
-        body: StartBody = call.body
+        body: VmStartBody = call.body
         request = StartVm(vm, resumes_paused=body.paused)
         return with_vm(self._core, await self._core.ask(request, ACCEPTED), vm)
 

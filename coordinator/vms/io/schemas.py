@@ -23,7 +23,7 @@ class RenameVmBody(Body):
     name: LongName = Field(description="1 to 100 printable characters, such as sql01")
 
 
-class StartBody(Body):
+class VmStartBody(Body):
     paused: bool = Field(
         False, description="true or false; whether a saved VM loads its memory and stays paused"
     )
