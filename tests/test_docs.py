@@ -108,6 +108,8 @@ def test_examples_in_the_help_use_existing_commands_and_options(root_command, tm
 
 def test_command_reference_has_every_spelling_but_the_internal_ones(root_command: Any) -> None:
     internal = (
+        "hvlab cache restore",
+        "hvlab cache store",
         "hvlab complete-line",
         "hvlab console --listen-fd",
         "hvlab console --ready-fd",

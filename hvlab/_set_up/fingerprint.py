@@ -126,9 +126,12 @@ class Fingerprint:
             if name in function.__globals__ and not name.startswith("@")  # pytest's own
         }
         cells = []
-        for cell in function.__closure__ or ():
-            with contextlib.suppress(ValueError):  # it has no value yet
-                cells.append(cell.cell_contents)
+        for name, cell in zip(
+            function.__code__.co_freevars, function.__closure__ or (), strict=True
+        ):
+            if name != "__classdict__":  # Python's own, which has the class's line number
+                with contextlib.suppress(ValueError):  # it has no value yet
+                    cells.append(cell.cell_contents)
         values = (used_globals, cells, function.__defaults__, function.__kwdefaults__)
         codes = [self._describe_code(code) for code in _with_inner_code(function.__code__)]
         return codes, self._describe(values, names, ATTRIBUTE_DEPTH)
