@@ -20,6 +20,8 @@ def unready_provider(question: Question) -> Bar | None:
 def _unready_providers(question: Question) -> Iterator[Bar]:
     known = question.known
     during = question.during
+    if known.value("vm", question.vm, "clustered", during) is False:
+        return  # the start order holds only for groups
     sets = known.objects("group set", during)
     members = {name: known.names("group set", name, "groups", during) for name in sets}
     providers = {name: known.names("group set", name, "providers", during) for name in sets}

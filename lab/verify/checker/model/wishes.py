@@ -117,6 +117,8 @@ def _fold(record: Record, vm: str) -> list[Wish]:
         previous = wishes[-1] if wishes else None
         if previous and previous.state is State.OFF and _starts_nothing(wish):
             continue
+        if previous and previous.state is State.HELD and _starts_only_the_role(wish):
+            continue
         # Of two requests that overlap, either may have been carried out last.
         is_raced = previous and wish.asked_s < busy_until_s and previous.state is not wish.state
         if previous is not None:
@@ -151,6 +153,11 @@ def _without_cluster_stop(wishes: list[Wish]) -> list[Wish]:
 def _starts_nothing(wish: Wish) -> bool:
     """A request that may leave a VM off or not, such as a revert, starts none that is off."""
     return wish.state is State.OPEN and wish.operation not in ("", "startResource", "forceQuorum")
+
+
+def _starts_only_the_role(wish: Wish) -> bool:
+    """The role of a paused VM is Online already, so its guest stays paused."""
+    return wish.state is State.RUNNING and wish.operation in ("startResource", "startGroup")
 
 
 def _changes(record: Record, vm: str) -> Iterator[Wish]:

@@ -42,8 +42,8 @@ def rule(kind, **changes):
     return Shown(at=1.0, kind="affinity rule", name="r", fields=fields | changes)
 
 
-def group_set(name, groups, providers=()):
-    fields = {"startup_count": 9, "startup_delay": 20, "is_global": False}
+def group_set(name, groups, providers=(), is_global=False):
+    fields = {"startup_count": 9, "startup_delay": 20, "is_global": is_global}
     fields |= {"groups": groups, "providers": providers}
     return Shown(at=1.0, kind="group set", name=name, fields=fields)
 
@@ -71,6 +71,11 @@ PEER = vm("peer", "node2")
 CLASSMATES = [vm(changes=CLASS), vm("peer", "node2", CLASS)]
 LARGE = {"memory_bytes": 90 * MIB}
 ORDER = [PEER, group_set("db", ("peer",)), group_set("web", ("vm1",), ("db",))]
+GLOBAL_SET_IS_LATE = [
+    PEER,
+    group_set("infrastructure", ("peer",), is_global=True),
+    logged(1200, 45.0, "node2", "peer"),
+]
 OFF = vm(is_at_rest=True)
 MOVES_COLD = [logged(1641, 50.0, "node1"), logged(1204, 51.0, "node1"), logged(1200, 51.0, "node2")]
 NODE3_DOWN = Status(at=30.0, has_quorum=True, nodes=UP | {"node3": "Down"})
@@ -164,6 +169,11 @@ CASES = {
     "too little memory": ([vm("peer", "node2", LARGE), *fails_over()], "I45"),
     "memory is reserved": ([node("node2", {"memory_reserve_mb": 90}), *fails_over()], "I45"),
     "before its provider": ([*ORDER, logged(1200, 45.0, "node2", "peer"), *fails_over()], "I45"),
+    "before a global set": ([*GLOBAL_SET_IS_LATE, *fails_over()], "I45"),
+    "before a global set, without a role": (
+        [vm(changes={"clustered": False}), *GLOBAL_SET_IS_LATE, *fails_over()],
+        None,
+    ),
     "after its provider": ([*ORDER, logged(1200, 25.0, "node2", "peer"), *fails_over()], None),
     "pre-empted by an equal": (
         [vm("peer", is_at_rest=True), logged(1251, 50.0, "node1")],

@@ -38,6 +38,10 @@ LOST_WITH_NODE = Event(at=53, id=1069, vm="vm1", since=50)
 STOP = done("stopVm")
 START = done("startVm", at=54)
 PAUSE = done("pauseVm")
+STARTS_OF_THE_ROLE = (
+    done("startResource", "Virtual Machine vm1", at=54),
+    done("startGroup", at=54),
+)
 WITH_NODE = Settings(at=1, vm="vm1", starts_with_node=True)
 REBOOT = (Program(at=51, name="node2", does="gone"), Program(at=52, name="node2", does="runs"))
 CASES = {
@@ -93,6 +97,10 @@ CASES = {
     "save has failed": (runs_on(done("saveVm"), logged(9035, at=51)), KEPT),
     "resumes by itself": (resumes(PAUSE), BROKEN),
     "resumed": (resumes(PAUSE, done("resumeVm", at=54)), KEPT),
+    **{
+        f"resumes in {start.operation}": (resumes(PAUSE, start), BROKEN)
+        for start in STARTS_OF_THE_ROLE
+    },
     "pause is ignored": (runs_on(PAUSE), BROKEN),
     "failover that is not logged yet": (
         [PAUSE, *guest("node1", 1, 50, holds=("suspend",)), *guest("node2", 56, 60)],
