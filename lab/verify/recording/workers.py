@@ -68,6 +68,8 @@ class WorkerRecorder:
                 accesses = AccessRecorder(probe, self._write, self._offset_s, self.written)
                 self._copies[probe.process] = Copy(probe, accesses, now_s)
         self._agents = {node.name: node.process for node in lab.nodes}
+        for replaced in self._leases.keys() - self._agents.values():
+            self._leases.pop(replaced).close()
         for agent in self._agents.values():
             if agent not in self._leases and (page := _open_lease(agent)) is not None:
                 self._leases[agent] = page
