@@ -41,7 +41,7 @@ def _largest_round(row: AttemptRow) -> RoundRecord:
 
 
 def unreached_rate(state: CoreState, row: AttemptRow, limit_bytes_per_s: int) -> float:
-    """Return the payload rate that the links left the attempt, if the machine did not reach it.
+    """Return the payload rate that the attempt was allowed, if the machine did not reach it.
 
     Otherwise return 0. `limit_bytes_per_s` is the attempt's own rate limit, or 0.
     """
@@ -58,12 +58,13 @@ def unreached_rate(state: CoreState, row: AttemptRow, limit_bytes_per_s: int) ->
     if math.isinf(link.bytes_per_s):
         return 0.0
     fair_rate = link.bytes_per_s / (1 + _count_concurrent(state, row))
-    needed_s = record.wire_bytes / lowest_limit(math.ceil(fair_rate), limit_bytes_per_s)
+    allowed_rate = lowest_limit(math.ceil(fair_rate), limit_bytes_per_s)
+    needed_s = record.wire_bytes / allowed_rate
     if record.sending_s <= max(needed_s / REACHED_SHARE, needed_s + LOST_S_MIN):
         return 0.0
     is_saturated = record.load.busy_share >= BUSY_SHARE_MIN
     is_starved = record.load.waiting_share >= 1 - needed_s / record.sending_s
-    return fair_rate if is_saturated or is_starved else 0.0
+    return allowed_rate if is_saturated or is_starved else 0.0
 
 
 def _count_concurrent(state: CoreState, row: AttemptRow) -> int:

@@ -133,7 +133,9 @@ class MachineLimit(TypedDict):
 
     reached_bytes_per_s: Annotated[float, "in its largest round"]
     link_bytes_per_s: Annotated[
-        float, "what the topology's links allow, divided among concurrent migrations"
+        float,
+        "what the topology's links allow, divided among concurrent migrations, or the migration's "
+        "own limit if that is lower",
     ]
 
 

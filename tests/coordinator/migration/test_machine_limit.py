@@ -62,6 +62,12 @@ def test_migration_that_reaches_its_own_limit_is_not_limited_by_the_machine():
     assert judge(first_round(0.5), limit_bytes_per_s=int(0.5 * LINK_BYTES_PER_S)) == 0
 
 
+def test_missed_rate_is_at_most_the_migrations_own_limit():
+    limit_bytes_per_s = int(0.5 * LINK_BYTES_PER_S)
+
+    assert judge(first_round(0.2), limit_bytes_per_s=limit_bytes_per_s) == limit_bytes_per_s
+
+
 @pytest.mark.parametrize("other", [{}, {"ended_at": 100.0}, {"source": "c"}])
 def test_concurrent_migration_takes_half_of_the_link(other):
     assert judge(first_round(0.49), other=other) == 0
