@@ -104,6 +104,11 @@ class VmRecord:
             self._last_report = (values, causes), report
         return self._last_report[1]
 
+    @property
+    def fault_reason(self) -> str:
+        """Why the guest has `Hold.FAULT`."""
+        return self.disk_full or "its disk is not responding"
+
     def update_fault_hold(self) -> list[Action]:
         """Hold the guest for as long as either its disk is stuck or its volume is lost."""
         is_faulty = self.is_disk_stuck or bool(self.lost_volume)
@@ -431,7 +436,7 @@ class VmRegistry:
             return []
         text = "The disk is responding again; the guest resumes."
         if not isinstance(event, VmDiskRecovered):
-            text = f"The disk is not responding; the guest is paused: {event.reason}"
+            text = f"The guest is paused for its disk: {event.reason}"
         log = Log("warning" if stuck else "info", text, event.vm)
         return [log, *changes]
 

@@ -29,7 +29,7 @@ def on_order(vms: VmRegistry, order: SaveVm | DropState, is_migrating: bool) -> 
     if record.saving is not None or is_migrating or record.phase is not Phase.HERE:
         return []  # the order is repeated, whereas a failure could have the VM turned off
     if Hold.FAULT in record.holds:
-        return [not_saved(record.vm, record.epoch, "its disk is not responding")]
+        return [not_saved(record.vm, record.epoch, record.fault_reason)]
     record.saving, record.holds = SavePhase.PAUSING, with_hold(record.holds, Hold.OPERATOR)
     return [SetHolds(record.vm, record.epoch, record.holds)]
 

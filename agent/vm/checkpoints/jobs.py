@@ -107,7 +107,7 @@ class CheckpointJobs:
 
     def _pause(self, order: RunCheckpointJob, record: VmRecord) -> Outcome:
         if Hold.FAULT in record.holds:
-            return self._fail(order, "its disk is not responding")
+            return self._fail(order, record.fault_reason)
         self._pausing[order.vm] = order
         record.holds = with_hold(record.holds, Hold.OPERATOR)
         return [SetHolds(record.vm, record.epoch, record.holds)]

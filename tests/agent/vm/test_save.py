@@ -117,6 +117,16 @@ def test_save_waits_for_a_migration_and_is_refused_during_a_disk_stall() -> None
     assert refused.reason.startswith("its disk")
 
 
+def test_save_on_a_full_volume_names_the_lack_of_space() -> None:
+    core = running(member_agent())
+    core.handle(VmDiskStalled(VM, "it has run out of disk space", is_full=True), 0.0)
+
+    (refused,) = sent_messages(deliver(core, save(core)))
+
+    assert isinstance(refused, VmNotSaved)
+    assert refused.reason == "it has run out of disk space"
+
+
 def test_a_vm_that_is_being_saved_does_not_begin_to_move() -> None:
     core = running(member_agent())
     deliver(core, save(core))
