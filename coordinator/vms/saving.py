@@ -236,14 +236,18 @@ class DiscardStatePlan(VmStatePlan[DiscardState]):
         if vm.spec.saved is None:
             message = f"VM {vm.name} has no saved state: there is nothing to discard."
             return Declined(ErrorCode.NOT_SAVED, message)
-        if not vm.is_off:
+        if vm.live:
             message = f"VM {vm.name} is resuming from its saved state: stop it first."
             return Declined(ErrorCode.VM_ON, message)
         if refusal := preconditions.check_no_transfer(vm):
             return refusal
         row = replace(vm, spec=replace(vm.spec, saved=None), on=False, failed="", waiting="")
         log_entry = entries.saved_state_discarded(vm.name, vm.owner)
-        return WriteSet(puts=((vm_key(vm.name), row.data()),), log_entries=(log_entry,))
+        group = core_state.cache.group(vm.name)
+        if vm.should_run:  # it waits for a node, and that wait ends as in a stop
+            group = replace(clear_persistent_state(group), move_to=None, retry_at=None)
+        puts = ((vm_key(vm.name), row.data()), *group_puts(core_state, group))
+        return WriteSet(puts=puts, log_entries=(log_entry,))
 
     def follow_up(self, state: CoreState, vms: VmControl) -> None:
         vms.on_saved_state_discarded(self.body.vm)

@@ -9,7 +9,7 @@ from coordinator.groups.ownership import FailOver, PlaceVm
 from coordinator.groups.processors import with_host_processor
 from coordinator.storage.vm.memory import saves_on_stop
 from coordinator.storage.vm.requirements import check_source
-from coordinator.store.rows import VmRow, node_key
+from coordinator.store.rows import VmRow, node_key, vm_key
 from coordinator.vms.group_operations import ConfigureResource, MoveGroup, MoveGroupPlan
 from coordinator.vms.lifecycle import (
     DeleteVm,
@@ -112,6 +112,21 @@ def test_unreadable_saved_state_fails_group_and_is_kept_until_discarded() -> Non
 
     assert (harness.row().failed, harness.row().spec.saved) == ("", None)
     assert harness.declined(DiscardStatePlan(ASKER, DiscardState(SQL))).code == "not-saved"
+
+
+@pytest.mark.parametrize("is_placed", [False, True])
+def test_state_can_be_discarded_until_a_node_resumes_it(is_placed) -> None:
+    harness = PlanHarness()
+    harness.vm()
+    harness.put(vm_key(SQL), replace(saved(harness), on=True, live=is_placed).data())
+    plan = DiscardStatePlan(ASKER, DiscardState(SQL))
+
+    if is_placed:
+        assert harness.declined(plan).code == "vm-on"
+    else:
+        harness.write(plan)
+        assert harness.row().spec.saved is None
+        assert harness.row().is_off
 
 
 def test_failed_save_leaves_vm_running() -> None:
