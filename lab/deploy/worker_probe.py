@@ -25,6 +25,9 @@ from lab.process.procfs import (
     is_running,
     stat,
 )
+from protocol.errors import ProtocolError
+from protocol.names import VmName
+from protocol.vm_switch import vm_identity
 
 _Shared = TypeVar("_Shared")
 
@@ -97,6 +100,17 @@ def all_workers(
     for probe in _find_workers(lab, among=among):
         by_vm.setdefault(probe.vm, []).append(probe)
     return by_vm
+
+
+def names_by_identity(lab: LabRecord) -> dict[str, str]:
+    """Return the present name of each Linux VM that has a worker."""
+    names = {}
+    for probe in _find_workers(lab):
+        # An idle synthetic guest shows no specification.
+        with probe, contextlib.suppress(OSError, ValueError, ProtocolError):
+            spec = probe.control.read_spec()
+            names[vm_identity(spec.folder_of(VmName(probe.vm)), spec.seed)] = probe.vm
+    return names
 
 
 def running_on(lab: LabRecord, vm: str) -> list[str]:

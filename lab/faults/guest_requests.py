@@ -56,11 +56,13 @@ async def undo_in_guests(
     lab: LabRecord, ended: Iterable[GuestEffect], remaining: Iterable[Effect]
 ) -> None:
     """A guest that does not run now finds the change when it next does."""
-    names = {effect.identity: effect.vm for effect in ended}
+    from lab.deploy.worker_probe import names_by_identity  # deferred: slow to import
+
+    identities = {effect.identity for effect in ended}
     left = [effect for effect in remaining if isinstance(effect, GuestEffect)]
 
     def change(requests: LabRequests) -> LabRequests:
-        for identity in names:
+        for identity in identities:
             guest = GuestRequest(identity, catch_up_s=requests.of(identity).catch_up_s)
             for effect in left:
                 if effect.identity == identity:
@@ -69,8 +71,9 @@ async def undo_in_guests(
         return requests
 
     revision = change_requests(lab, change)
-    for vm in names.values():
-        await until_applied(lab, vm, revision)
+    for identity, vm in names_by_identity(lab).items():  # a VM may have been renamed since
+        if identity in identities:
+            await until_applied(lab, vm, revision)
 
 
 async def until_applied(

@@ -86,8 +86,8 @@ def switch_targets(
 ) -> dict[str, SwitchTarget]:
     """Return by name the clients and the Linux VMs with an address, or none for a fault of hosts.
 
-    A host hides a VM of the same name, and a VM a client. Raises LabError for a name that cannot be
-    a target.
+    A host hides a VM of the same name. Raises LabError for a name that cannot be a target, or that
+    both a VM and a client have.
     """
     guests = {vm["name"]: vm["guest"] for vm in vms}
     targets = {
@@ -96,8 +96,12 @@ def switch_targets(
         if vm["guest"] == "linux" and vm["address"]
     }
     for client in clients:
-        if resolve(client.name, guests) not in guests:
+        if (vm_name := resolve(client.name, guests)) not in guests:
             targets[client.name] = SwitchTarget(client.address, client.identity)
+        elif any(resolve(name, guests) == vm_name for name in names if name not in hosts):
+            raise LabError(
+                f"{vm_name} is both a VM and a named client: end the client, or rename the VM"
+            )
     named = [resolve(name, [*guests, *targets]) for name in names if name not in hosts]
     for name in named:
         if name in targets:

@@ -125,9 +125,11 @@ def test_single_group_leaves_the_other_clients_connected(lab):
     assert list(map(describe_cut, rules)) == ["db1 with db2", "db1 with db3"]
 
 
-def test_vm_hides_a_client_of_its_name(lab):
+def test_name_of_both_a_vm_and_a_client_is_refused(lab):
     with client(lab, "DB1"):
-        assert with_clients(LinkFault(lab, "db1")).vms == TARGETS
+        with pytest.raises(LabError, match="db1 is both"):
+            with_clients(LinkFault(lab, "db1"))
+        assert switch_targets(["db2"], HOSTS, VMS, running_clients(lab.state_dir)) == TARGETS
 
 
 async def test_faults_of_a_client_end_with_it(lab):

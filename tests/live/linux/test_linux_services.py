@@ -7,6 +7,7 @@ from ipaddress import ip_interface
 import pytest
 
 from lab.common.polling import until
+from lab.deploy.worker_probe import names_by_identity
 from lab.faults.healing import discard_faults
 from linux_image.io.cache import require_image
 from tests.live.cli import WITHIN_S, Cli
@@ -106,6 +107,21 @@ def test_fault_of_a_saved_guest_ends_with_the_lab(lab):
 
     assert lab.data("fault", "list")["faults"] == []
     lab.ssh(f"while [ $(date +%s) -gt {int(time.time()) + 3600} ]; do usleep 200000; done")
+
+
+def test_worker_of_a_renamed_vm_is_found_by_its_identity(lab):
+    record = lab.home.lab("services")
+    (identity,) = (key for key, name in names_by_identity(record).items() if name == "web")
+
+    def rename(old, new):
+        for words in (("save", old), ("rename", old, new), ("start", new)):
+            lab.data("vm", *words)
+
+    rename("web", "renamed")
+    try:
+        assert names_by_identity(record)[identity] == "renamed"
+    finally:
+        rename("renamed", "web")
 
 
 def test_shutdown_ends_programs_and_unmounts_disk(lab):
