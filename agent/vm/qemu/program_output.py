@@ -11,7 +11,7 @@ NEW_TEST = b"\0hvlab-new-test\0"
 
 _STARTS = b"hvlab: the program starts\n"
 _EXITED = re.compile(rb"hvlab: the program exited with status \d+( in a shutdown| in a fault)?\n")
-_PROMPT = re.compile(rb"[\w-]{1,64}:~# \x1b\[6n")
+_PROMPT = re.compile(rb"[\w-]{1,64}:[~/]# \x1b\[6n")
 
 
 def program_output(log: bytes) -> str:

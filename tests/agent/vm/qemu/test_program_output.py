@@ -16,6 +16,7 @@ LOGS = {
     "failover": (BOOT + b"cut" + BOOT + b"b\r\n", STARTS + b"cut\n" + STARTS + b"b\n"),
     "exit": (BOOT + b"a" + EXITED + b"Power down\n", STARTS + b"a\n" + EXITED),
     "late prompt": (BOOT + b"db:~# \x1b[6na\n", STARTS + b"a\n"),
+    "prompt in the root folder": (BOOT + b"db:/# \x1b[6na\n", STARTS + b"a\n"),
     "checkpoint": (BOOT + EXITED + b"off\n" + RESTORED + b"a\n", STARTS + EXITED + b"a\n"),
     "guest of 0.7.0": (RESTORED + b"a\n" + BOOT, b"a\n" + STARTS),
 }
