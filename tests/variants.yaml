@@ -149,6 +149,10 @@ tests/live/manual/test_postgres_example.py:
 tests/live/manual/test_redis_example.py:
   - "*"
 
+# The same copy of Linux guests, on another fabric.
+tests/live/kept_labs/test_kept_labs.py:
+  - "*[netns]"
+
 # The same clients, beside the VMs of another fabric, and in the workers of pytest-xdist.
 tests/live/linux/test_named_clients.py:
   - "*[netns]"

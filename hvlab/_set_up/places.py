@@ -6,8 +6,6 @@ import sys
 import sysconfig
 from pathlib import Path
 
-import hvlab
-
 SYSTEM_FOLDERS = ("/proc", "/sys", "/dev", "/etc", "/run", "/bin", "/sbin", "/lib", "/lib64")
 SHARED_FOLDERS = ("/usr/bin", "/usr/sbin", "/usr/lib", "/usr/share")
 
@@ -15,7 +13,7 @@ SHARED_FOLDERS = ("/usr/bin", "/usr/sbin", "/usr/lib", "/usr/share")
 @functools.cache
 def _foreign_folders() -> tuple[Path, ...]:
     of_python = [sysconfig.get_path(name) for name in ("stdlib", "platstdlib", "scripts")]
-    own = os.fspath(Path(hvlab.__file__).parent)
+    own = os.fspath(Path(__file__).parents[1])
     folders = (
         *SYSTEM_FOLDERS,
         *SHARED_FOLDERS,

@@ -1,6 +1,5 @@
 """`hvlab cache`: the labs that test fixtures have kept. `Lab` runs its hidden commands."""
 
-import json
 import os
 import time
 from functools import partial
@@ -8,10 +7,12 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from cli.errors import UsageError
 from cli.io.runner import run
 from cli.session import Json, examples
 from lab.commands.labs import ReapingRunner, find_lab, home, parse_personality, print_json
 from lab.common.errors import LabError
+from protocol.json_text import parse_json
 from protocol.units import format_size, plural
 
 if TYPE_CHECKING:
@@ -71,7 +72,7 @@ def restore(ctx: typer.Context, text: RequestText, as_json: Json = False) -> Non
     from lab.cache import keeping  # deferred: slow to import
 
     try:
-        record = run(keeping.restore(_read_request(ctx, json.loads(text))))
+        record = run(keeping.restore(_read_request(ctx, _parse(text))))
     except keeping.NotRestored as error:
         print_json({"reason": str(error)})
     else:
@@ -83,11 +84,18 @@ def store(ctx: typer.Context, text: RequestText, as_json: Json = False) -> None:
     """Keep a running lab. Print what `up` does, and why it was not kept if so."""
     from lab.cache import keeping  # deferred: slow to import
 
-    fields = json.loads(text)
+    fields = _parse(text)
     request = _read_request(ctx, fields)
     lab = find_lab(fields["name"])
     record, reason = run(keeping.keep(request, lab, fields["inputs"], fields["replaces_before"]))
     print_json({**record.public(), "reason": reason})
+
+
+def _parse(text: str) -> Any:
+    try:
+        return parse_json(text)
+    except ValueError:
+        raise UsageError(f"invalid request {text!r}: only Lab(set_up=...) runs this") from None
 
 
 def _read_request(ctx: typer.Context, fields: dict[str, Any]) -> "Request":
