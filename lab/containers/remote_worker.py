@@ -34,7 +34,6 @@ IDLE_VARIABLE = "HVLAB_CONSOLE_IDLE"
 def _idle() -> None:
     topology = load_topology(FOLDER / "topology.yaml")
     if witness_folder(topology, STATE) is None:  # then it has no volume, but a run may add one
-        (FOLDER / WITNESS).unlink()
         (FOLDER / WITNESS).mkdir(mode=0o700)
     start_switch(topology, os.environ)
     HOME.root.mkdir(mode=0o700)
