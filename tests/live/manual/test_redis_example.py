@@ -66,6 +66,7 @@ def test_example_loses_writes_only_without_wait(tmp_path):
 
     assert "10 of 20 acknowledged writes are lost" in printed
     assert "2 passed" in printed
+    assert "a jump of its clock" not in printed
 
 
 def test_clients_on_both_sides_get_different_answers(tmp_path):
