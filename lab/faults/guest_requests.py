@@ -58,11 +58,11 @@ async def undo_in_guests(
     """A guest that does not run now finds the change when it next does."""
     from lab.deploy.worker_probe import names_by_identity  # deferred: slow to import
 
-    identities = {effect.identity for effect in ended}
+    names = {effect.identity: effect.vm for effect in ended}
     left = [effect for effect in remaining if isinstance(effect, GuestEffect)]
 
     def change(requests: LabRequests) -> LabRequests:
-        for identity in identities:
+        for identity in names:
             guest = GuestRequest(identity, catch_up_s=requests.of(identity).catch_up_s)
             for effect in left:
                 if effect.identity == identity:
@@ -71,9 +71,10 @@ async def undo_in_guests(
         return requests
 
     revision = change_requests(lab, change)
-    for identity, vm in names_by_identity(lab).items():  # a VM may have been renamed since
-        if identity in identities:
-            await until_applied(lab, vm, revision)
+    # A VM may have been renamed since. One whose worker cannot be read now is still waited for.
+    present_names = names_by_identity(lab)
+    for identity, vm in names.items():
+        await until_applied(lab, present_names.get(identity, vm), revision)
 
 
 async def until_applied(
