@@ -32,7 +32,7 @@ COMPILE := $(VENV)/bin/python -W ignore -m compileall -qq -j 0
 # The last worker runs simulations, while the live tests of the others wait.
 PYTEST := PYTHONDONTWRITEBYTECODE= $(VENV)/bin/python -m pytest -q --dist loadfile --no-loadscope-reorder --max-worker-restart=0
 
-.PHONY: help help-all bytecode setup setup-extended demo demo-linux test test-sample test-extended test-all test-pythons test-fast check check-types docs sim chaos chaos-storage explore fuzz bench \
+.PHONY: help help-all bytecode setup setup-extended demo demo-linux test test-sample test-extended test-all test-pythons test-fast check check-types docs sim chaos chaos-simulated chaos-storage explore fuzz bench \
 	traces trace-accuracy bench-setup linux-faults linux-migrations kvm-test console-commands help-examples install-test links model sequences requests mutants rehearsal-runs rehearse-mutants soak clean compose-up compose-demo compose-test compose-down
 
 ##@ Get started
@@ -116,31 +116,42 @@ docs: $(INSTALLED) ## regenerate the types of settings and options, the command 
 	$(VENV)/bin/python -m tests.support.setting_types
 	$(VENV)/bin/python -m tests.support.option_types
 	$(VENV)/bin/python -m tests.support.command_index
-	$(VENV)/bin/python -m lab.manual.settings_reference docs/reference/vm-settings.md
-	$(VENV)/bin/python -m lab.manual.fabric_reference docs/concepts/networks.md
+	$(VENV)/bin/python -m tests.rigs.manual.settings_reference docs/reference/vm-settings.md
+	$(VENV)/bin/python -m tests.rigs.manual.fabric_reference docs/concepts/networks.md
 	$(VENV)/bin/python -m lab.incidents.library docs/reference/incidents.md
-	$(VENV)/bin/python -m lab.manual.diagrams docs/internals/state-machines.md
+	$(VENV)/bin/python -m tests.rigs.manual.diagrams docs/internals/state-machines.md
 	$(VENV)/bin/python -m tests.support.api_tables
 	$(VENV)/bin/python -m tests.support.catalogue
 
 ##@ Long test runs
 
+# The rigs of tests/rigs take their options from ARGS: `make sim ARGS="--seed 133"`.
+ARGS :=
+SIM := $(VENV)/bin/python -m tests.rigs.sim
+
 sim: $(INSTALLED) ## simulate the partition and step tables, 10,000 seeds, 5,000 storage, 2,000 lasting and 5,000 quorum seeds
-	@$(VENV)/bin/hvlab sim --tables --seeds 10000
-	@$(VENV)/bin/hvlab sim --storage --seeds 5000
-	@$(VENV)/bin/hvlab sim --lasting --seeds 2000
-	@$(VENV)/bin/hvlab sim --quorum --seeds 5000
+ifdef ARGS
+	@$(SIM) $(ARGS)
+else
+	@$(SIM) --exhaustive --seeds 10000
+	@$(SIM) --storage --seeds 5000
+	@$(SIM) --lasting --seeds 2000
+	@$(SIM) --quorum --seeds 5000
+endif
 
 # `make SEED=7 chaos` repeats the faults of that seed.
 SEED ?=
 
-chaos: $(INSTALLED) ## inject random faults: 30 minutes on real processes, 100,000 simulated minutes
+chaos: $(INSTALLED) ## inject random faults into real processes for 30 minutes
 	@mkdir -p build
 	@$(VENV)/bin/hvlab chaos --fabric loopback --minutes 30 --save build $(SEED:%=--seed %)
-	@$(VENV)/bin/hvlab chaos --minutes 100000 --save build $(SEED:%=--seed %)
+
+chaos-simulated: $(INSTALLED) ## inject random faults for 100,000 simulated minutes
+	@mkdir -p build
+	@$(VENV)/bin/python -m tests.rigs.simulated_chaos --minutes 100000 --save build $(SEED:%=--seed %) $(ARGS)
 
 chaos-storage: $(INSTALLED) ## inject 200 faults into a lab with a SAN; check disks against guest writes
-	@$(VENV)/bin/python -m lab.chaos_storage
+	@$(VENV)/bin/python -m tests.rigs.storage_chaos $(SEED:%=--seed %) $(ARGS)
 
 console-commands: $(INSTALLED) bytecode ## run the PowerShell and hvlab commands that the console shows for each action
 	@$(VENV)/bin/python -m pytest -v tests/console/live/test_shown_commands.py
@@ -182,7 +193,7 @@ soak: $(INSTALLED) ## migrate for MINUTES (60) in a lab with a SAN; check that n
 	@$(VENV)/bin/python -m tests.soak --minutes $(MINUTES) --samples build/soak.csv
 
 explore: $(INSTALLED) ## explore all executions of five short scenarios, up to 15 minutes each
-	@$(VENV)/bin/python -m lab.verify.selftest.exploration.command --minutes 15
+	@$(VENV)/bin/python -m tests.rigs.sim.exploration.command --minutes 15 $(ARGS)
 
 fuzz: $(INSTALLED) ## fuzz the page receiver, the VHD reader and Windows paths, for five minutes each
 	@$(PIP) install --no-deps --require-hashes -r requirements-fuzz.lock

@@ -58,7 +58,7 @@ SUBJECTS: Mapping[str, Sequence[str]] = {
     ),
     "Storage and networks": ("disk", "csv", "job", "iso", "network", "switch"),
     "Scripts and automation": ("rehearse", "shell", "calls", "inventory", "batch", "token"),
-    "More testing tools": ("power", "incident", "whatif", "sim", "record", "check", "trace"),
+    "More testing tools": ("power", "incident", "whatif", "record", "check", "trace"),
     "Labs and this machine": (
         *("list", "logs", "topology", "hosts", "secret"),
         *("schema", "image", "cache", "doctor", "completion"),

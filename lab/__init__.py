@@ -9,8 +9,7 @@ Start at `__main__.py`, which adds the lab's commands to those of `cli`.
 * Breaking: `faults/` breaks a running lab, and `incidents/` has known failures as scripts.
 * Using: `verify/` checks a cluster, `bench/` measures it, and `windows/` examines a user's Windows
   scripts and cluster designs.
-* Shared: `commands/` is the command line, `report/` draws HTML pages, and `manual/` generates
-  reference pages. All use `common/`.
+* Shared: `commands/` is the command line, and `report/` draws HTML pages. All use `common/`.
 
 The modules in this folder are entry points.
 """

@@ -165,3 +165,7 @@ def main() -> None:
         Path(sys.argv[1]).write_text(page(), encoding="utf-8")
     else:
         sys.stdout.write(page())
+
+
+if __name__ == "__main__":
+    main()

@@ -17,10 +17,10 @@ from pathlib import Path
 
 from lab.verify.scenarios.execution import run_simulated
 from lab.verify.scenarios.expectations import Verdict
-from lab.verify.selftest.matrix import cell_runner
-from lab.verify.selftest.matrix.cells import CELLS, Cell
-from lab.verify.selftest.seeds import migration_seeds, rare_seeds, storage_seeds
 from tests import mutants
+from tests.rigs.sim.matrix import cell_runner
+from tests.rigs.sim.matrix.cells import CELLS, Cell
+from tests.rigs.sim.seeds import migration_seeds, rare_seeds, storage_seeds
 
 Mutant = Callable[[], AbstractContextManager[None]]
 SCENARIOS = Path(__file__).parent / "scenarios"

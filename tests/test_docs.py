@@ -14,9 +14,10 @@ import pytest
 import typer
 
 import cli.errors
+from lab import command_reference
 from lab.__main__ import program
-from lab.manual import command_reference, diagrams
 from lab.verify.checker import invariants, record
+from tests.rigs.manual import diagrams
 from tests.support import api_tables, command_index
 
 ROOT = Path(__file__).parent.parent
@@ -227,6 +228,9 @@ def test_checker_page_names_every_checked_invariant() -> None:
 
 # ---- Commands in the text
 
+# Only the changelog may name these.
+REMOVED_COMMANDS = ("sim ", "chaos --storage ")
+
 
 def shell_lines(path: Path) -> Iterator[str]:
     """Yield the lines of a page's `sh` blocks, and its inline `hvlab` and `make` commands."""
@@ -261,6 +265,8 @@ def test_hvlab_commands_and_options_exist(path: Path, root_command: Any) -> None
 
 def assert_commands_exist(path: Path, root_command: Any) -> None:
     for args in arguments_of(path, "hvlab"):
+        if path.name == "CHANGELOG.md" and f"{' '.join(args)} ".startswith(REMOVED_COMMANDS):
+            continue
         command: Any = root_command
         rest = args[2:] if args[0] == "--cluster" else list(args)
         while (

@@ -5,8 +5,6 @@ from contextlib import AbstractContextManager
 
 import pytest
 
-from lab.verify.selftest.matrix.cells import Cell
-from lab.verify.selftest.matrix.moments import Moment
 from lab.verify.simulation.cluster import SimCluster
 from lab.verify.simulation.violation import Violation
 from tests import administration_scenarios as administration
@@ -18,6 +16,8 @@ from tests import (
     postcopy_scenarios,
     vote_scenarios,
 )
+from tests.rigs.sim.matrix.cells import Cell
+from tests.rigs.sim.matrix.moments import Moment
 
 Scenario = Callable[[], SimCluster]
 Mutant = Callable[[], AbstractContextManager[None]]

@@ -58,6 +58,8 @@ TOO_HEAVY_FOR_AGENT = {"aiohttp", "pydantic", "rich", "structlog"}
 SHARED_NAMES = Path("hvlab/_shared/names.py")
 # The `hvlab` command starts here. It is the only other import that the public package may make.
 ENTRY_POINT = (Path("hvlab/_root.py"), "lab.start.main")
+# It loads the Compose test only in a checkout.
+COMPOSE_TEST_ENTRY_POINT = Path("lab/containers/__main__.py")
 # Tests of the virtual clock must sleep. All other tests wait for an event, or poll for a condition.
 MAY_SLEEP = {"tests/support/test_virtual_time.py", "tests/support/polling.py"}
 # It runs the tests of the store's contract again, on etcd.
@@ -131,6 +133,13 @@ class Module:
     def package(self) -> str:
         return self.path.parts[0]
 
+    @property
+    def is_test(self) -> bool:
+        """The rigs are programs, and follow the rules of source."""
+        if self.path.is_relative_to("tests/rigs"):
+            return self.path.is_relative_to("tests/rigs/tests")
+        return self.package == "tests"
+
 
 def modules(root: Path) -> Iterator[Module]:
     """Parse all source and test modules."""
@@ -163,7 +172,9 @@ def forbidden_imports(module: Module) -> Iterator[str]:
     path, package = module.path, module.package
     if package not in MAY_IMPORT:
         return
-    forbidden = MAY_IMPORT.keys() - MAY_IMPORT[package] - {package}
+    forbidden = {*MAY_IMPORT, "tests"} - MAY_IMPORT[package] - {package}
+    if path == COMPOSE_TEST_ENTRY_POINT:
+        forbidden -= {"tests"}
     if path == SHARED_NAMES:
         forbidden -= {"protocol"}
     pure = package in PURE and "io" not in path.parts and path.name != "__main__.py"
@@ -255,7 +266,7 @@ def sleeps(module: Module) -> Iterator[ast.Call]:
 
 def sleeps_and_mocks(module: Module) -> Iterator[str]:
     """Tests use no mocks and do not sleep."""
-    if module.package != "tests":
+    if not module.is_test:
         return
     words = {word for name in imports(module) for word in name.split(".")}
     words |= {node.arg for node in module.nodes if isinstance(node, ast.arg)}
@@ -290,7 +301,7 @@ def undeclared_imports(module: Module) -> Iterator[str]:
 
 def imported_tests(module: Module) -> Iterator[str]:
     """What tests share is in a module without tests, so that a test file can move or go."""
-    if module.package != "tests" or module.path.as_posix() in MAY_IMPORT_TESTS:
+    if not module.is_test or module.path.as_posix() in MAY_IMPORT_TESTS:
         return
     for name in imports(module):
         if name.startswith("tests.") and ".test_" in name:
@@ -314,7 +325,7 @@ def asserts(function: ast.AST, checkers: set[str]) -> bool:
 
 def missing_assertions(module: Module) -> Iterator[str]:
     """Every test asserts something, directly or through a function in the same file."""
-    if module.package != "tests":
+    if not module.is_test:
         return
     functions = [
         node for node in module.nodes if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)
@@ -339,7 +350,7 @@ def searched_messages(module: Module) -> Iterator[str]:
 
 def vague_names(module: Module) -> Iterator[str]:
     """A variable's name says what it holds. Fields are exempt, because they can be JSON keys."""
-    if module.package == "tests":
+    if module.is_test:
         return
     fields = set[ast.AST]()
     for node in module.nodes:
@@ -353,7 +364,7 @@ def vague_names(module: Module) -> Iterator[str]:
 
 def markup_readers(module: Module) -> Iterator[str]:
     """Rich reads `[old]` as markup and `:zap:` as an emoji, unless it is told not to."""
-    if module.package == "tests":
+    if module.is_test:
         return
     for node in module.nodes:
         match node:
@@ -410,7 +421,7 @@ def undocumented(root: Path) -> list[str]:
 
 def unquoted_advice(module: Module) -> Iterator[str]:
     """A message puts a value into a command only with `advise`, which quotes it."""
-    if module.package == "tests" or module.path.as_posix() in MAY_FORMAT_COMMANDS:
+    if module.is_test or module.path.as_posix() in MAY_FORMAT_COMMANDS:
         return
     for node in module.nodes:
         for part in node.values[:-1] if isinstance(node, ast.JoinedStr) else ():
@@ -467,6 +478,7 @@ INVALID_EXAMPLES: list[tuple[Rule, str, str]] = [
     (forbidden_imports, "agent/membership/lease.py", "import coordinator.quorum.majority"),
     (forbidden_imports, "agent/membership/lease.py", "from coordinator import quorum"),
     (forbidden_imports, "agent/io/driver.py", "import lab"),
+    (forbidden_imports, "lab/commands/bench.py", "from tests.rigs import sim"),
     (forbidden_imports, "agent/io/driver.py", "def f():\n    import pydantic"),
     (forbidden_imports, "protocol/io/link.py", "import aiohttp.web"),
     (forbidden_imports, "cli/__main__.py", "import importlib\nimportlib.import_module('lab')"),

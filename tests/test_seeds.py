@@ -13,20 +13,20 @@ from pathlib import Path
 import pytest
 
 from agent.membership.heartbeat import ONE_REQUEST_THRESHOLD_MIN, SINGLE_SENDS_MAX
-from lab.verify.selftest.seeds.migration_seeds import (
+from tests.rigs.sim.seed_pool import map_seeds
+from tests.rigs.sim.seeds.migration_seeds import (
     LONG_SEED_COUNT,
     PROFILE,
     MigrationRun,
     target_cell,
 )
-from lab.verify.selftest.seeds.random_faults import CELLS, random_config
-from lab.verify.selftest.seeds.runner import Report
-from lab.verify.simulation.seed_pool import map_seeds
+from tests.rigs.sim.seeds.random_faults import CELLS, random_config
+from tests.rigs.sim.seeds.runner import Report
 
 ROOT = Path(__file__).parent.parent
 PRINT_FINGERPRINT = """
 import sys
-from lab.verify.selftest.seeds.migration_seeds import PROFILE
+from tests.rigs.sim.seeds.migration_seeds import PROFILE
 print(PROFILE.run_seed(int(sys.argv[1])).fingerprint)
 """
 SEEDS = range(LONG_SEED_COUNT, LONG_SEED_COUNT + 500)
@@ -39,7 +39,7 @@ EMPTY_MAX = 4
 
 def format_failure(report: Report) -> str:
     log_tail = "\n".join(report.log[-30:])
-    return f"{log_tail}\n{report.failure}\nreplay: hvlab sim --seed {report.seed}"
+    return f"{log_tail}\n{report.failure}\nreplay: python -m tests.rigs.sim --seed {report.seed}"
 
 
 @functools.cache

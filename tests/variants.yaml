@@ -14,13 +14,13 @@ tests/test_seeds.py:
   - "!test_seed_passes_with_enough_routes_*[400]"
   - "!test_seed_passes_with_enough_routes_*[4?5]"
   - test_seed_is_deterministic_under_every_python_hash_seed[long]
-tests/lab/verify/selftest/seeds/test_storage_seeds.py:
+tests/rigs/tests/sim/seeds/test_storage_seeds.py:
   - test_storage_seed_passes[??]
   - "!test_storage_seed_passes[1?]"
   - test_storage_seeds_cover_all_faults_and_probes
 
 # Each quorum mode and each size of cluster occurs in CI, but not each pair of them.
-tests/lab/verify/selftest/partitions/test_partitions.py:
+tests/rigs/tests/sim/partitions/test_partitions.py:
   - test_only_the_side_with_quorum_*
   - "!test_only_the_side_with_quorum_*[*-NodeMajority]"
   - "!test_only_the_side_with_quorum_*[4-NodeAnd*]"

@@ -8,12 +8,12 @@ from coordinator.store.interface import Row
 from coordinator.vms.create_request import CreateVm
 from lab.verify.simulation.cluster import DISK_WITNESS, SimCluster, SimConfig
 from lab.verify.simulation.faults.catalog import Cut, cut_from_coordinators
-from lab.verify.simulation.invariants.stability import check_stability
 from lab.verify.simulation.net import cuts_between
 from lab.verify.simulation.violation import Violation
 from lab.verify.simulation.witness import witness_path
 from protocol.names import NodeName, QuorumMode, Timing, VmName
 from tests.directed_scenarios import ONE, SPEC, THREE, TWO, VM, assert_recovers, stop_and_start_all
+from tests.rigs.sim.invariants.stability import check_stability
 
 
 def split(cluster: SimCluster, *groups: list[str]) -> Cut:

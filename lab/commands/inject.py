@@ -81,7 +81,7 @@ def _other_use(entry: FaultType) -> str:
     """Return where to use a fault that is not one of `LIVE_FAULTS`."""
     if entry.name == "clock":
         return "hvlab fault clock"
-    return f"'{entry.script}' in a scenario script" if entry.script else "hvlab sim --matrix"
+    return f"'{entry.script}' in a scenario script" if entry.script else "only in hvlab's own tests"
 
 
 @with_options(EFFECT_OPTIONS)

@@ -33,7 +33,6 @@ COMMAND_MODULES = {
     "lab.commands.credentials": ("token", "secret"),
     "lab.commands.topologies": ("topology",),
     "lab.commands.hosts": ("hosts",),
-    "lab.commands.verify.simulations": ("sim",),
     "lab.commands.demo.command": ("demo",),
     "lab.commands.bench": ("bench",),
     "lab.commands.experiment": ("experiment",),

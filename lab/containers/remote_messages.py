@@ -21,7 +21,7 @@ RESULT_CLASSES = {
     "collections": ("Counter",),
     "lab.verify.checker.disruptions": ("Disruption",),
     "lab.verify.scenarios.judged.result": ("ChaosResult", "RunStats"),
-    "lab.verify.chaos.storage.rounds": ("Outcome",),
+    "tests.rigs.storage_chaos.rounds": ("Outcome",),
     "lab.containers.remote_messages": ("PartialResult", "Reply", "_rebuild_error"),
     "lab.verify.scenarios.expectations": ("Verdict",),
     "lab.verify.scenarios.history": ("ExecutedCommand", "History", "Span"),

@@ -3,7 +3,7 @@
 The backends implement the faults under these names:
 
 * live: `lab.faults.live`, for commands, the console and scripts;
-* simulated: `lab.verify.simulation.faults` for seeds, `lab.verify.selftest.matrix.rows` for the
+* simulated: `lab.verify.simulation.faults` for seeds, `tests.rigs.sim.matrix.rows` for the
   matrix, `lab.verify.scenarios.simulated.runner` for scripts.
 
 Not every fault has both backends. The older spellings of scripts are in
@@ -23,7 +23,7 @@ class FaultType:
     """The fault's syntax in scenario scripts; empty if scripts cannot inject the fault."""
 
     simulation_id: str = ""
-    """The stable `fault` value in `hvlab sim --matrix --json`; empty if not in the matrix."""
+    """The stable `fault` value in the JSON of the fault matrix; empty if not in the matrix."""
 
     alias: str = ""
     """An older name that `hvlab fault inject` accepts, too."""

@@ -213,7 +213,7 @@ Configure Cluster Shared Volumes:
   - claim: The nodes coordinate their access, so that the disk stays consistent.
     tests:
       - tests/agent/storage/csv/io/test_random_operations.py::test_acknowledged_writes_survive_random_faults_and_owner_moves
-      - tests/lab/verify/selftest/seeds/test_storage_seeds.py::test_storage_seed_passes
+      - tests/rigs/tests/sim/seeds/test_storage_seeds.py::test_storage_seed_passes
   - claim: Every other cluster disk is owned by one node at a time.
     tests:
       - tests/coordinator/storage/disks/test_reconciler.py::test_a_disk_that_all_nodes_see_becomes_available_storage_and_has_one_owner

@@ -10,8 +10,7 @@ LAYERS = (
     *("common", "process", "oci", "topologies", "incidents", "topology", "report", "net"),
     *("deploy", "hosts", "winrm", "faults", "cache", "containers", "console_host"),
     *("verify.checker", "verify.simulation", "verify.recording", "verify.scenarios", "verify"),
-    *("windows.whatif", "windows", "bench.experiment", "bench", "verify.selftest"),
-    *("commands", "manual"),
+    *("windows.whatif", "windows", "bench.experiment", "bench", "commands"),
 )
 
 
@@ -54,14 +53,3 @@ def test_no_layer_hides_a_circle_of_its_folders():
 
     assert graph["lab.net.netns"]
     TopologicalSorter(graph).prepare()  # raises CycleError, which names the folders
-
-
-def test_only_entry_points_import_the_self_tests():
-    importers = {
-        module
-        for module, imported in import_graph("lab").items()
-        for name in imported
-        if name.startswith("lab.verify.selftest") and not module.startswith("lab.verify.selftest")
-    }
-
-    assert importers == {"lab.commands.verify.simulations"}

@@ -13,9 +13,9 @@ from coordinator.migration.migrate_request import MigrateVm
 from coordinator.store.cache import StoreCache
 from coordinator.store.changes import ChangeLog
 from coordinator.vms.create_request import CreateVm
-from lab.verify.selftest.seeds.storage_seeds import ledger_vm, make_volumes
 from lab.verify.simulation.cluster import SimCluster, SimConfig
 from protocol.names import Outcome, Verify
+from tests.rigs.sim.seeds.storage_seeds import ledger_vm, make_volumes
 
 NODES = ("node1", "node2")
 MEASURED = 30

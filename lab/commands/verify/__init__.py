@@ -1,1 +1,1 @@
-"""The commands that test a cluster: scenarios, chaos, simulation and recorded runs."""
+"""The commands that test a cluster: scenarios, chaos and recorded runs."""

@@ -1,7 +1,6 @@
 """`hvlab chaos`: random faults under a client workload, until an invariant is violated."""
 
 import contextlib
-import os
 import secrets
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -27,7 +26,6 @@ SEED_RANGE = 1_000_000
 """Without --seed, the seed is drawn from this range."""
 
 DEFAULT_MINUTES = 10.0
-STORAGE_ROUNDS = 200
 
 
 def chaos(
@@ -41,34 +39,17 @@ def chaos(
         float | None,
         typer.Option(
             min=0.05,
-            help="Duration in minutes. In simulation, the total simulated time over all seeds. "
-            f"Default: {DEFAULT_MINUTES:g}.",
+            help=f"Duration in minutes. Default: {DEFAULT_MINUTES:g}.",
         ),
     ] = None,
     fabric: Annotated[
-        str | None,
-        typer.Option(
-            help="Where to run: simulated, loopback, netns or compose. Default: simulated; with "
-            "--storage, loopback."
-        ),
-    ] = None,
+        str, typer.Option(help="Where to run: loopback, netns or compose.")
+    ] = "loopback",
     guest: Annotated[
         Literal["synthetic", "linux"] | None,
         typer.Option(
             help="What the VMs run. linux needs --fabric loopback or netns. Default: synthetic."
         ),
-    ] = None,
-    storage: Annotated[
-        bool,
-        typer.Option(
-            "--storage",
-            help="Inject storage faults one at a time, then check that the disks hold every"
-            " acknowledged write.",
-        ),
-    ] = False,
-    rounds: Annotated[
-        int | None,
-        typer.Option(min=1, help=f"Number of rounds of --storage. Default: {STORAGE_ROUNDS}."),
     ] = None,
     replay: Annotated[
         Path | None,
@@ -88,7 +69,7 @@ def chaos(
         typer.Option(
             min=0,
             help="Maximum number of replays used to shrink a failing scenario; 0 disables "
-            "shrinking. Default: 500 in simulation, 10 on real labs.",
+            "shrinking. Default: 10.",
         ),
     ] = None,
     at_once: Annotated[
@@ -97,53 +78,34 @@ def chaos(
             "--parallel",
             "--at-once",
             min=1,
-            help="Number of labs to run in parallel. Default: 1, or one for each CPU in "
-            "simulation.",
+            help="Number of labs to run in parallel. Default: 1.",
         ),
     ] = None,
     as_json: Json = False,
 ) -> None:
     """Inject random faults into clusters under load, and check the invariants throughout.
 
-    On real labs, a guest must also not restart or stand without a cause. A failing run is shrunk
+    A guest must also not restart or stand without a cause. A failing run is shrunk
     and saved as a scenario for hvlab play.
 
     Exit codes: 0 all invariants held, 1 one was violated, 4 the run was inconclusive.
     """
     from lab.verify.chaos import campaign  # deferred: slow to import
     from lab.verify.chaos.summary import format_summary, summarize
-    from lab.verify.scenarios.execution import SIMULATED, find_fabric
+    from lab.verify.scenarios.execution import find_fabric
     from lab.verify.scenarios.judged.playing import load_schedule
     from lab.verify.scenarios.results import EXIT_CODES, worst_verdict
 
     note = progress_printer(as_json)
-    if storage:
-        unsupported = {
-            "--minutes": minutes,
-            "--guest": guest,
-            "--replay": replay,
-            "--save": save,
-            "--tries": tries,
-            "--parallel/--at-once": at_once,
-        }
-        if given := [flag for flag, value in unsupported.items() if value is not None]:
-            raise UsageError(
-                f"--storage cannot be combined with {', '.join(given)}:"
-                " it takes --rounds, --seed, --fabric and --json"
-            )
-        if (real := find_fabric("loopback" if fabric is None else fabric)) is None:
-            raise UsageError(
-                "--storage needs real processes: use --fabric loopback, or hvlab sim --storage"
-            )
-        if seed is None:
-            note(f"seed {(seed := secrets.randbelow(SEED_RANGE))}")
-        raise typer.Exit(run_storage(seed, rounds or STORAGE_ROUNDS, home(), real, note, as_json))
-    if rounds is not None:
-        raise UsageError("--rounds needs --storage: add it, or use --minutes")
     minutes, save = minutes or DEFAULT_MINUTES, save or Path()
     if not save.is_dir():
         raise UsageError(f"folder {save} does not exist: pass an existing folder to --save")
-    backend = find_fabric(SIMULATED if fabric is None else fabric)
+    backend = find_fabric(fabric)
+    if backend is None:
+        raise UsageError(
+            "chaos needs real processes: use --fabric loopback. To run a saved scenario in "
+            "simulation, use hvlab play"
+        )
     schedule = None if replay is None else load_schedule(replay, backend)
     is_linux = _prepare_guests(guest, schedule, backend, note)
     if seed is None and schedule is None:
@@ -151,19 +113,14 @@ def chaos(
     runs: list[ChaosResult] = []
     extra: dict[str, object] = {}
     try:
-        with contextlib.ExitStack() as stack:
-            environment = None
-            if backend is not None:
-                environment = stack.enter_context(lab_environment(home(), backend, note))
+        with lab_environment(home(), backend, note) as environment:
             if schedule is not None:
                 runs.append(campaign.replay_schedule(schedule, seed, environment))
-            elif environment is not None:
+            else:
                 live = campaign.run_live_campaign(
                     seed or 0, minutes, environment, runs, at_once or 1, is_linux=is_linux
                 )
                 run(cancel_on_signals(live))
-            else:
-                run_simulated(seed or 0, minutes, at_once, runs, as_json)
             if runs[-1].failure:
                 extra["saved"] = str(save_failure(runs[-1], environment, tries, save, note))
     except (Interrupted, KeyboardInterrupt):
@@ -185,24 +142,18 @@ def chaos(
 def _prepare_guests(
     guest: str | None,
     schedule: "Schedule | None",
-    backend: "Fabric | None",
+    backend: "Fabric",
     note: Callable[[str], None],
 ) -> bool:
     """Return whether the VMs run Linux, after checking that they can."""
     from lab.deploy.cluster import prepare_linux_guests
     from lab.net.fabric.layout import COMPOSE
-    from lab.verify.scenarios.simulated.runner import STAND_INS
 
     if guest is not None and schedule is not None:
         raise UsageError(
             f"--guest cannot be combined with --replay: write 'with guest {guest}' in the scenario"
         )
-    if guest == "linux" and backend is None:
-        raise UsageError("the simulation cannot run Linux guests: add --fabric loopback or netns")
     if not (guest == "linux" or (schedule and schedule.script().creates_linux_vms)):
-        return False
-    if backend is None:
-        note(STAND_INS)
         return False
     if backend.name == COMPOSE:
         raise UsageError(
@@ -212,30 +163,9 @@ def _prepare_guests(
     return True
 
 
-def run_storage(
-    seed: int,
-    rounds: int,
-    lab_home: Home,
-    fabric: "Fabric",
-    note: Callable[[str], None],
-    as_json: bool,
-) -> int:
-    """Run the storage rounds on a lab in `where`, print the result and return the exit code."""
-    from lab.verify.chaos.storage.rounds import run_storage_chaos, summary_lines
-    from lab.verify.scenarios.results import EXIT_CODES
-
-    with lab_environment(lab_home, fabric, note) as environment:
-        outcome = run(cancel_on_signals(run_storage_chaos(seed, rounds, environment)))
-    if as_json:
-        print_json(outcome.data)
-    else:
-        typer.echo("\n".join(summary_lines(outcome.data)))
-    return EXIT_CODES[outcome.verdict]
-
-
 def save_failure(
     chaos_run: "ChaosResult",
-    environment: "LiveEnvironment | None",
+    environment: "LiveEnvironment",
     tries: int | None,
     folder: Path,
     note: Callable[[str], None],
@@ -249,25 +179,6 @@ def save_failure(
     path = campaign.save_schedule(folder, chaos_run, schedule)
     note(f"{path}: {summary}")
     return path
-
-
-def run_simulated(
-    seed: int, minutes: float, processes: int | None, results: "list[ChaosResult]", as_json: bool
-) -> None:
-    """Run the simulated seeds with a progress bar, and add each to `results` as it ends."""
-    from cli.io.terminal import Terminal
-    from lab.verify.chaos import campaign
-    from lab.verify.simulation.seed_pool import collect_reports
-
-    at_once = processes or len(os.sched_getaffinity(0))
-    count, runs = campaign.run_simulated_campaign(seed, minutes, at_once)
-    stderr = Terminal(stderr=True, quiet=as_json)
-
-    def keep(result: "ChaosResult") -> "ChaosResult":
-        results.append(result)
-        return result
-
-    collect_reports(map(keep, campaign.until_failure(runs)), count, "hvlab chaos", stderr)
 
 
 @contextlib.contextmanager
@@ -287,11 +198,8 @@ def lab_environment(
 def add_to(app: typer.Typer) -> None:
     app.command(
         epilog=examples(
-            "hvlab chaos --minutes 1000",
-            "hvlab chaos --minutes 5 --fabric loopback",
+            "hvlab chaos --minutes 5",
             "hvlab chaos --minutes 5 --fabric loopback --guest linux",
-            "hvlab chaos --storage --rounds 20",
             "hvlab chaos --replay chaos-loopback-7.script --fabric loopback",
-            "hvlab play chaos-simulated-7.script",
         )
     )(chaos)

@@ -65,7 +65,7 @@ def check(
         Path,
         typer.Argument(
             metavar="FILE",
-            help="A record written by hvlab record, or by --record of hvlab play or hvlab sim.",
+            help="A record written by hvlab record, or by hvlab play --record.",
         ),
     ],
     as_json: Json = False,

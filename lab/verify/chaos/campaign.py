@@ -3,9 +3,7 @@
 import asyncio
 import contextlib
 import itertools
-import math
 import time
-from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -16,46 +14,24 @@ from cli.pwsh.io.install import find_pwsh
 from lab.containers.temporary_lab import has_etcd_and_powershell
 from lab.deploy.etcd import installed_executable
 from lab.net.fabric.layout import COMPOSE
-from lab.verify.chaos import simulated
 from lab.verify.chaos.episodes import EPISODE_S, generate_schedule
 from lab.verify.chaos.live_actions import Need
 from lab.verify.chaos.shrinking import shrink_episodes, shrink_schedule
 from lab.verify.scenarios.judged import live_runs
 from lab.verify.scenarios.judged.live_runs import LiveEnvironment, Progress
 from lab.verify.scenarios.judged.result import ChaosResult
-from lab.verify.scenarios.judged.schedule import Schedule, as_timed_lines, parse_schedule
-from lab.verify.scenarios.live.lab import DELAY_S, THRESHOLD
+from lab.verify.scenarios.judged.schedule import Schedule, parse_schedule
 from lab.verify.scenarios.live_commands import RECOVER
-from lab.verify.simulation.cluster import SimConfig
-from lab.verify.simulation.seed_pool import map_seeds
 
 MINUTE_S = 60.0
-SIMULATED_TRIES, LIVE_TRIES = 500, 10
+TRIES = 10
 """The maximum number of replays while shrinking a schedule."""
-
-SEEDS_PER_CANDIDATE = 5
-"""The number of seeds with which a candidate schedule is replayed before it is rejected."""
-
-REPRODUCTION_SEEDS = 10
-"""The number of seeds tried to reproduce a live failure in simulation."""
-
 
 RUN_DURATION_S = 120.0
 """The maximum duration of one run."""
 
 OVERHEAD_S = 20.0
 """The usual time to start a lab, to finish its last episode, and to check and stop it."""
-
-
-def run_simulated_campaign(
-    seed: int, minutes: float, processes: int
-) -> tuple[int, Iterator[ChaosResult]]:
-    """Return the number of simulated runs that fill `minutes`, and an iterator of their results."""
-    count = math.ceil(minutes * MINUTE_S / simulated.RUN_DURATION_S)
-    run_seed = partial(
-        simulated.run_seed, duration_s=min(simulated.RUN_DURATION_S, minutes * MINUTE_S)
-    )
-    return count, map_seeds(run_seed, range(seed, seed + count), min(processes, count))
 
 
 class TimeBudget:
@@ -156,89 +132,43 @@ def _note_with_seed(note: Progress, seed: int, text: str) -> None:
     note(f"seed {seed} {text}")
 
 
-def replay_schedule(
-    schedule: Schedule, seed: int | None, env: LiveEnvironment | None
-) -> ChaosResult:
-    """Replay a schedule on a live lab, or in simulation if `env` is None."""
-    if env is None:
-        return simulated.replay(schedule, seed)
+def replay_schedule(schedule: Schedule, seed: int | None, env: LiveEnvironment) -> ChaosResult:
     result: ChaosResult = run(env.interruptible(live_runs.run_judged(seed or 0, schedule, env)))
     return result
-
-
-def until_failure(results: Iterable[ChaosResult]) -> Iterator[ChaosResult]:
-    """Yield results up to and including the first failure."""
-    for result in results:
-        yield result
-        if result.failure:
-            return
 
 
 # ---- shrinking
 
 
 async def shrink_failure(
-    result: ChaosResult, env: LiveEnvironment | None, tries: int | None
+    result: ChaosResult, env: LiveEnvironment, tries: int | None
 ) -> tuple[Schedule, str]:
-    """Return the smallest failing schedule that was found, and a description of it.
-
-    A live failure is shrunk in simulation if it can be reproduced there.
-    """
+    """Return the smallest failing schedule that was found, and a description of it."""
+    full = parse_schedule(result.schedule)
     if tries == 0:
-        return parse_schedule(result.schedule), "the full schedule"
+        return full, "the full schedule"
 
-    async def in_simulation(schedule: Schedule) -> str:
-        return simulated.replay(schedule).failure
-
-    async def on_a_lab(schedule: Schedule) -> str:
-        assert env is not None
+    async def replay(schedule: Schedule) -> str:
         return (await live_runs.run_judged(result.seed, schedule, env)).failure
 
-    script = parse_schedule(result.schedule).script()
-    where = ""
-    if env is None:
-        shrunk = await shrink_schedule(
-            result, in_simulation, tries or SIMULATED_TRIES, SEEDS_PER_CANDIDATE
-        )
-    elif script.has_command(RECOVER):
-        shrunk = await shrink_episodes(result, on_a_lab, tries or LIVE_TRIES)
-    elif (
-        script.first_live_line is None
-        and (reproduced := _reproduce_in_simulation(result)) is not None
-    ):
-        shrunk = await shrink_schedule(
-            reproduced, in_simulation, tries or SIMULATED_TRIES, SEEDS_PER_CANDIDATE
-        )
-        where = f" in simulation, where it fails with: {failure_summary(reproduced)}"
+    if full.script().has_command(RECOVER):
+        shrunk = await shrink_episodes(result, replay, tries or TRIES)
     else:
-        shrunk = await shrink_schedule(result, on_a_lab, tries or LIVE_TRIES)
+        shrunk = await shrink_schedule(result, replay, tries or TRIES)
     if shrunk is None:
-        return parse_schedule(
-            result.schedule
-        ), "the full schedule; a replay did not reproduce the failure"
-    return shrunk, f"the minimized schedule{where}"
+        return full, "the full schedule; a replay did not reproduce the failure"
+    return shrunk, "the minimized schedule"
 
 
-def _reproduce_in_simulation(result: ChaosResult) -> ChaosResult | None:
-    """Try to reproduce a live failure in simulation, with times scaled to its longer leases."""
-    timing, known = SimConfig().timing, parse_schedule(result.schedule)
-    time_scale = timing.delay_s * timing.threshold / (DELAY_S * THRESHOLD)
-    lines = tuple(as_timed_lines(known.lines, time_scale))
-    for seed in range(REPRODUCTION_SEEDS):
-        reproduced = simulated.replay(Schedule((*known.head, f"with noise on seed {seed}"), lines))
-        if reproduced.failure:
-            return reproduced
-    return None
+def save_schedule(folder: Path, result: ChaosResult, schedule: Schedule, command: str = "") -> Path:
+    """Write the schedule to a new script for `hvlab play`. Existing files are never overwritten.
 
-
-def save_schedule(folder: Path, result: ChaosResult, schedule: Schedule) -> Path:
-    """Write the schedule to a new script for `hvlab play`. Existing files are never overwritten."""
+    The script names the `command` that found the failure, by default `hvlab chaos`.
+    """
     description, *head = schedule.head
     guest = " --guest linux" if schedule.script().creates_linux_vms else ""
-    origin = (
-        f"# Found by hvlab chaos --seed {result.seed} --fabric {result.fabric}{guest}: "
-        f"{failure_summary(result)}"
-    )
+    command = command or f"hvlab chaos --seed {result.seed} --fabric {result.fabric}{guest}"
+    origin = f"# Found by {command}: {failure_summary(result)}"
     text = Schedule((description, origin, *head), schedule.lines).text()
     for number in itertools.count(1):
         suffix = "" if number == 1 else f"-{number}"

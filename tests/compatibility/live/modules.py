@@ -13,7 +13,6 @@ WITH_HELP = (
     "coordinator backup",
     "coordinator restore",
     "lab",
-    "lab.chaos_storage",
     "lab.containers build",
     "lab.containers demo",
     "lab.containers down",

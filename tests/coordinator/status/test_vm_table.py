@@ -13,13 +13,13 @@ from coordinator.store.disk_rows import DiskRow, disk_key
 from coordinator.store.group_rows import GroupRow, group_key
 from coordinator.store.rows import CLUSTER, attempt_key, vm_key
 from coordinator.vms.groups import vm_state
-from lab.verify.selftest.seeds.migration_seeds import LONG_SEED_COUNT, MigrationRun
 from protocol.disks import DiskRole
 from protocol.names import ResourceState
 from protocol.vm_settings.table import StoredSettings
 from tests.coordinator.driver import config
 from tests.coordinator.plan_harness import PlanHarness
 from tests.coordinator.status.large import LargeClusterApi
+from tests.rigs.sim.seeds.migration_seeds import LONG_SEED_COUNT, MigrationRun
 
 
 def parts(snapshot):

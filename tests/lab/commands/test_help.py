@@ -7,8 +7,8 @@ from typer.testing import CliRunner
 
 import hvlab
 from cli.app import SUBJECTS
+from lab.command_reference import walk
 from lab.commands.program import program
-from lab.manual.command_reference import walk
 from protocol.io.packages import ROOT
 from protocol.vm_settings.table import GENERATED_SETTINGS
 

@@ -47,7 +47,7 @@ def test_json_list_keeps_old_names_as_keys_and_adds_standard_names() -> None:
     [
         ("pause-agnt", "'pause-agent'"),
         ("takeover", "'takeover coordinator'"),
-        ("wipe-state", "hvlab sim"),
+        ("wipe-state", "hvlab's own tests"),
     ],
 )
 def test_inject_says_what_to_use_instead_of_an_unsupported_name(name, hint) -> None:

@@ -76,15 +76,8 @@ def test_play_writes_a_checkable_record_and_never_overwrites_one(tmp_path: Path)
     assert "already exists" in str(again.exception)
 
 
-@pytest.mark.parametrize(
-    "args",
-    [
-        ("sim", "--seeds", "3", "--record", "run.jsonl"),
-        ("play", "mine", "--fabric", "loopback", "--record", "run.jsonl"),
-    ],
-)
-def test_record_option_requires_a_single_simulated_run(args: tuple[str, ...]) -> None:
-    result = called(*args)
+def test_record_option_requires_a_single_simulated_run() -> None:
+    result = called("play", "mine", "--fabric", "loopback", "--record", "run.jsonl")
 
     assert result.exit_code != 0
     assert "--record needs a single" in f"{result.output} {result.exception}"

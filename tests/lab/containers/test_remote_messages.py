@@ -17,11 +17,11 @@ from lab.containers.remote_messages import (
 from lab.net.loopback.fabric import Loopback
 from lab.process.home import Home
 from lab.topology.topology import parse_topology
-from lab.verify.chaos.storage.rounds import Outcome
 from lab.verify.scenarios.execution import Diverged, load_script, run_simulated
 from lab.verify.scenarios.expectations import Verdict
 from lab.verify.scenarios.judged.result import ChaosResult, compute_stats
 from lab.verify.scenarios.live.triggers import TriggerMissed
+from tests.rigs.storage_chaos.rounds import Outcome
 
 SCENARIOS = Path(__file__).parents[2] / "scenarios"
 

@@ -6,7 +6,7 @@ from lab.faults.catalog import CATALOG, find
 from lab.faults.live import LIVE_FAULTS
 from lab.verify.scenarios.script import parse
 from lab.verify.scenarios.script_checks import find_error
-from lab.verify.selftest.matrix.rows import ROWS
+from tests.rigs.sim.matrix.rows import ROWS
 
 SAMPLES = {"NODE": "node3", "PROGRAM": "node3", "VM": "sql01", "RATE": "1.01", "NUMBER": "0"}
 SAMPLES |= {"MODE": "NodeMajority"}

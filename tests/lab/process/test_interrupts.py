@@ -35,7 +35,7 @@ def test_second_sigterm_does_not_interrupt_cleanup() -> None:
 # these programs wait in short steps, as the commands do between two seeds or two imports.
 POOL = """
 import sys, time
-from lab.verify.simulation.seed_pool import worker_pool
+from tests.rigs.sim.seed_pool import worker_pool
 try:
     with worker_pool(2) as pool:
         print("started", flush=True)

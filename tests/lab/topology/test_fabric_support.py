@@ -10,7 +10,6 @@ from lab.containers.complete_file import compose_text
 from lab.deploy.fabrics import FABRICS
 from lab.deploy.supervisor import start_lab
 from lab.hosts.folders import ExistingEtcd, write_folders
-from lab.manual import fabric_reference
 from lab.process.home import Home
 from lab.topology.constants import COMPOSE
 from lab.topology.fabric_support import (
@@ -28,6 +27,7 @@ from lab.topology.fabric_support import (
 from lab.topology.hosts import Host
 from lab.topology.topology import builtin, builtin_names, parse_topology
 from lab.verify.simulation.topology.model import left_out
+from tests.rigs.manual import fabric_reference
 from tests.support.fabric_settings import EXAMPLES, cells, document
 
 ROOT = Path(__file__).parents[3]

@@ -16,21 +16,22 @@ ROWS = [
     if re.match(rf"\| {ID.pattern} ", line)
 ]
 LISTED = [row["id"] for row in ROWS]
+SOURCES = [*(ROOT / "lab").rglob("*.py"), *(ROOT / "tests/rigs/sim").rglob("*.py")]
 
 
 def listed_under(column):
     return {row["id"] for row in ROWS if row[column]}
 
 
-def ids_reported_in(folder):
+def reported_ids():
     """Ids in the first argument of each `Violation(...)` and `with_id(...)`.
 
-    lab/verify/selftest/exploration is skipped: its own `Violation` class takes a message and no id.
+    tests/rigs/sim/exploration is skipped: its own `Violation` class takes a message and no id.
     """
     return {
         part.value
-        for path in (ROOT / folder).rglob("*.py")
-        if not path.is_relative_to(ROOT / "lab/verify/selftest/exploration")
+        for path in SOURCES
+        if not path.is_relative_to(ROOT / "tests/rigs/sim/exploration")
         for node in ast.walk(ast.parse(path.read_text()))
         if isinstance(node, ast.Call) and ast.unparse(node.func) in ("Violation", "with_id")
         for part in ast.walk(node.args[0])
@@ -46,9 +47,7 @@ def test_each_series_is_numbered_without_gaps_or_duplicates():
 
 
 def test_every_id_in_the_code_is_listed():
-    mentioned = {
-        name for path in (ROOT / "lab").rglob("*.py") for name in ID.findall(path.read_text())
-    }
+    mentioned = {name for path in SOURCES for name in ID.findall(path.read_text())}
 
     assert {invariant.id for invariant in INVARIANTS} <= mentioned <= set(LISTED)
 
@@ -58,11 +57,11 @@ def test_record_checker_column_matches_the_record_checker():
 
 
 def test_simulation_column_matches_the_simulation():
-    assert listed_under("simulation") == ids_reported_in("lab")
+    assert listed_under("simulation") == reported_ids()
 
 
 def test_every_listed_id_is_in_a_checker_or_points_at_code_that_exists():
-    in_checkers = {invariant.id for invariant in INVARIANTS} | ids_reported_in("lab")
+    in_checkers = {invariant.id for invariant in INVARIANTS} | reported_ids()
     for row in ROWS:
         named = re.findall(r"`(\w+/[\w/]+\.py)(?:::(\w+))?`", row["text"] + row["tests"])
         assert named or row["id"] in in_checkers, row["id"]

@@ -129,17 +129,8 @@ def check_storage_result(result, rounds):
 
 
 def test_storage_rounds_end_with_a_check_of_the_disks(tmp_path):
-    cli = Cli(tmp_path, "")
-
-    result = cli.data("chaos", "--storage", "--rounds", "2", "--seed", "1", apart=True)
-
-    check_storage_result(result, rounds=2)
-    assert cli.home.labs() == ()
-
-
-def test_chaos_storage_module_runs_storage_rounds_with_seed_1(tmp_path):
     done = subprocess.run(
-        [sys.executable, "-m", "lab.chaos_storage", "--rounds", "1", "--json"],
+        [sys.executable, "-m", "tests.rigs.storage_chaos", "--rounds", "2", "--json"],
         cwd=ROOT,
         env=Cli(tmp_path, "").env,
         capture_output=True,
@@ -149,19 +140,14 @@ def test_chaos_storage_module_runs_storage_rounds_with_seed_1(tmp_path):
     )
 
     assert done.returncode == EXIT_OK, (done.stdout, done.stderr)
-    check_storage_result(json.loads(done.stdout), rounds=1)
-    assert "round 1 of 1" in done.stderr
+    check_storage_result(json.loads(done.stdout), rounds=2)
+    assert "round 1 of 2" in done.stderr
 
 
 @pytest.mark.parametrize(
     ("flags", "named"),
     [
-        ("--rounds 3", "--storage"),
-        ("--storage --minutes 1", "--minutes"),
-        ("--storage --tries 0", "--tries"),
-        ("--storage --fabric simulated", "hvlab sim --storage"),
-        ("--storage --guest linux", "--guest"),
-        ("--guest linux", "--fabric loopback"),
+        ("--fabric simulated", "hvlab play"),
         ("--guest linux --fabric compose", "--fabric loopback"),
     ],
 )

@@ -30,7 +30,7 @@ SLOW_MODULES = (
     "lab.verify.scenarios.execution",
     "lab.windows.whatif.answers",
     "lab.bench.runner",
-    "lab.verify.selftest.seeds",
+    "tests.rigs.sim.seeds",
 )
 """What several commands import only when they run."""
 

@@ -335,9 +335,8 @@ with guarded(Home(Path("home"))), initiators.run_san(Path()) as place:
 
 
 def test_helper_processes_ignore_user_packages(environment):
-    """The reaper of `hvlab chaos`, the SAN of `hvlab bench` and the process pool of `hvlab sim`."""
+    """The reaper of `hvlab chaos` and the SAN of `hvlab bench`."""
     with environment.user_code("PYTHONPATH", "package"), environment.user_code("cwd", "module"):
         assert int(environment.run("python", "-c", HELPERS)) > 0
-        environment.run("hvlab", "sim", "--seeds", "1")
 
     assert environment.import_log.read_text() == ""

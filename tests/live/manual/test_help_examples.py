@@ -54,8 +54,6 @@ NOT_RUN = {
     "hvlab bench guide": "is a benchmark",
     "hvlab bench goals --only blackout,post-copy": "is a benchmark",
     "hvlab bench policies qemu --rounds 5 --html report.html": "is a benchmark",
-    "hvlab sim --seeds 200": "is silent for minutes",
-    "hvlab sim --matrix --html matrix.html": "is silent for minutes",
 }
 """Examples that are only parsed, and why."""
 

@@ -6,9 +6,9 @@ import json
 import pytest
 
 from lab.common.polling import until
-from lab.verify.chaos.storage.disks import readable_entries
-from lab.verify.chaos.storage.evidence import check_chain
 from tests.live.cli import Cli
+from tests.rigs.storage_chaos.disks import readable_entries
+from tests.rigs.storage_chaos.evidence import check_chain
 from tests.support.pwsh import needs_pwsh
 
 pytestmark = pytest.mark.live

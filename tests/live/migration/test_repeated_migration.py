@@ -10,8 +10,8 @@ from lab.common.polling import until
 from lab.deploy.cluster import Cluster, running_cluster
 from lab.process.home import Home
 from lab.topology.topology import parse_topology
-from lab.verify.chaos.storage.disks import scan_entries
-from lab.verify.chaos.storage.evidence import LedgerEntry
+from tests.rigs.storage_chaos.disks import scan_entries
+from tests.rigs.storage_chaos.evidence import LedgerEntry
 
 pytestmark = [pytest.mark.live, pytest.mark.slow]
 

@@ -10,8 +10,8 @@ from lab.deploy.cluster import running_cluster
 from lab.faults import process_ops
 from lab.process.home import Home
 from lab.topology.topology import parse_topology
-from lab.verify.chaos.storage.disks import readable_entries
-from lab.verify.chaos.storage.evidence import check_chain
+from tests.rigs.storage_chaos.disks import readable_entries
+from tests.rigs.storage_chaos.evidence import check_chain
 
 pytestmark = pytest.mark.live
 

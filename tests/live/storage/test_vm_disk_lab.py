@@ -11,13 +11,13 @@ from lab.faults import process_ops, san_admin
 from lab.process.clock import steady_time
 from lab.process.home import Home
 from lab.topology.topology import parse_topology
-from lab.verify.chaos.storage.disks import scan_entries
 from lab.verify.checker.identity import identify, with_vms_of_requests
 from lab.verify.checker.record import Access, Record
 from lab.verify.checker.writes import check_writes
 from lab.verify.scenarios.judged.live_runs import recording
 from lab.verify.scenarios.judged.runner import OnlineChecker
 from tests.lab.verify.checker.lines import violations
+from tests.rigs.storage_chaos.disks import scan_entries
 
 pytestmark = pytest.mark.live
 

@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from lab.manual import settings_reference
 from protocol.schema import BYTES_MAX
 from protocol.vm_settings.setting import Kind
 from protocol.vm_settings.table import DEFAULT_SETTINGS, SETTINGS, STORED_SETTINGS, StoredSettings
+from tests.rigs.manual import settings_reference
 from tests.support.vm_settings import SAMPLES
 
 ROOT = Path(__file__).parents[3]

@@ -1,1 +1,1 @@
-"""Generates the pages of the manual that describe commands, settings and state machines."""
+"""Generates the pages of the manual that describe settings, fabrics and state machines."""

@@ -1,4 +1,4 @@
-"""Generates docs/internals/state-machines.md: `python -m lab.manual.diagrams [FILE]`.
+"""Generates docs/internals/state-machines.md: `python -m tests.rigs.manual.diagrams [FILE]`.
 
 Without a file, prints all of them. With one, replaces the text between each `<!-- printed: NAME
 -->` line and the following `<!-- end -->` line.

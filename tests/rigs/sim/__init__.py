@@ -1,5 +1,5 @@
-"""Tests hvlab itself. Only commands and `python -m` entry points import this package.
+"""Tests hvlab's cores in the simulation of `lab/verify/simulation`.
 
-`seeds`, `partitions` and `matrix` are the runs of `hvlab sim`, and `exploration` searches the
-orderings of events.
+`seeds`, `partitions` and `matrix` are the runs of `make sim`, and `exploration` searches the
+orderings of events for `make explore`. `faults` and `invariants` add those that only they need.
 """

@@ -1,4 +1,4 @@
-"""`hvlab sim`: seeded and exhaustive fault simulation, with invariant checks."""
+"""`make sim`: seeded and exhaustive fault simulation, with invariant checks."""
 
 import shlex
 import sys
@@ -11,9 +11,10 @@ import typer
 
 from cli.errors import EXIT_FAILED, EXIT_OK
 from cli.io.terminal import Terminal
-from cli.session import Json, examples
+from cli.session import Json
 from lab.commands.labs import print_json
 from lab.commands.verify.scenarios import check_folders
+from tests.rigs.command import run_command
 
 DEFAULT_SEEDS = 1000
 
@@ -33,7 +34,6 @@ def sim(
         bool,
         typer.Option(
             "--exhaustive",
-            "--tables",
             help="Before the seeds, also run every network partition and the fault matrix.",
         ),
     ] = False,
@@ -115,7 +115,7 @@ def _run_seeds(
 ) -> bool:
     """Replay one seed in detail, or run a range of seeds. Return whether all passed."""
     from lab.verify.recording.simulated import recording
-    from lab.verify.selftest.seeds import (
+    from tests.rigs.sim.seeds import (
         lasting_seeds,
         migration_seeds,
         quorum_seeds,
@@ -141,8 +141,8 @@ def _run_seeds(
 
 
 def _run_exhaustive(console: rich.console.Console) -> bool:
-    from lab.verify.selftest.matrix.runner import all_passed, run_matrix
-    from lab.verify.selftest.partitions.tables import run_partitions
+    from tests.rigs.sim.matrix.runner import all_passed, run_matrix
+    from tests.rigs.sim.partitions.tables import run_partitions
 
     return all([run_partitions(2, console), all_passed(run_matrix(console=console))])
 
@@ -151,8 +151,8 @@ def _run_matrix(seed: int | None, html: Path | None, as_json: bool) -> bool:
     """Run the fault matrix and write the requested reports. Return whether it passed."""
     check_folders(html)
     from lab.report.page import Machine
-    from lab.verify.selftest.matrix import report
-    from lab.verify.selftest.matrix.runner import all_passed, run_matrix
+    from tests.rigs.sim.matrix import report
+    from tests.rigs.sim.matrix.runner import all_passed, run_matrix
 
     machine, began = Machine.current(), time.monotonic()
     seed_count = run_matrix(seed, console=Terminal(stderr=as_json))
@@ -164,12 +164,5 @@ def _run_matrix(seed: int | None, html: Path | None, as_json: bool) -> bool:
     return all_passed(seed_count)
 
 
-def add_to(app: typer.Typer) -> None:
-    app.command(
-        epilog=examples(
-            "hvlab sim --seeds 200",
-            "hvlab sim --seeds 1 --seed 42",
-            "hvlab sim --matrix --html matrix.html",
-            "hvlab sim --storage --seed 7 --record run.jsonl",
-        )
-    )(sim)
+if __name__ == "__main__":
+    run_command(sim)

@@ -11,9 +11,16 @@ from dataclasses import dataclass
 from random import Random
 
 from lab.topology.parts import WITNESS_KINDS
-from lab.verify.chaos.actions import COORDINATOR, FAULTS, OPERATIONS, SAN, WITNESS, ChaosAction
-from lab.verify.chaos.snapshot import ActiveMigration, ClusterSnapshot
 from protocol.names import QuorumMode
+from tests.rigs.simulated_chaos.actions import (
+    COORDINATOR,
+    FAULTS,
+    OPERATIONS,
+    SAN,
+    WITNESS,
+    ChaosAction,
+)
+from tests.rigs.simulated_chaos.snapshot import ActiveMigration, ClusterSnapshot
 
 STEP_FAULT_FRACTION = 0.6
 """The fraction of faults that wait for a migration step."""

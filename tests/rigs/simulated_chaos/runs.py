@@ -8,8 +8,7 @@ from dataclasses import replace
 from random import Random
 from typing import Any
 
-from lab.verify.chaos.generator import ChaosConfig, ChaosGenerator
-from lab.verify.chaos.snapshot import ActiveMigration, ClusterSnapshot
+from lab.verify.chaos.shrinking import shrink_schedule
 from lab.verify.checker.evidence import Evidence
 from lab.verify.scenarios.execution import SIMULATED
 from lab.verify.scenarios.history import History, find_fault_periods
@@ -23,14 +22,17 @@ from lab.verify.scenarios.judged.result import (
 from lab.verify.scenarios.judged.schedule import (
     Schedule,
     new_schedule,
+    parse_schedule,
     parse_schedule_line,
     with_fire_time,
 )
 from lab.verify.scenarios.simulated.runner import HEALTHY, SimScenarioRunner
 from lab.verify.simulation.cluster import SimCluster
-from lab.verify.simulation.invariants.quorum import cluster_row
 from lab.verify.simulation.violation import Violation
 from protocol.names import AttemptId, QuorumMode, Step
+from tests.rigs.sim.invariants.quorum import cluster_row
+from tests.rigs.simulated_chaos.generator import ChaosConfig, ChaosGenerator
+from tests.rigs.simulated_chaos.snapshot import ActiveMigration, ClusterSnapshot
 
 RUN_DURATION_S = 600.0
 """The maximum time for which one run injects faults."""
@@ -50,6 +52,12 @@ CONFIGURATIONS = (
 
 STEPS = tuple(step.value for step in list(Step)[1:] if step is not Step.PULL)
 """The migration steps at which faults are injected. The default policy has no post-copy (S14)."""
+
+TRIES = 500
+"""The maximum number of replays while shrinking a schedule."""
+
+SEEDS_PER_CANDIDATE = 5
+"""The number of seeds with which a candidate schedule is replayed before it is rejected."""
 
 TIME_LIMIT_S = 3600.0
 """A limit for runs whose generator never finishes."""
@@ -232,6 +240,16 @@ def replay(schedule: Schedule, seed: int | None = None) -> ChaosResult:
         log=tuple(runner.log),
     )
     return result if failure else _with_evidence(result, runner.history(), 0.0)
+
+
+async def shrink(result: ChaosResult, tries: int = TRIES) -> Schedule:
+    """Return the smallest schedule that fails in the same way, or else the full one."""
+
+    async def failure_of(schedule: Schedule) -> str:
+        return replay(schedule).failure
+
+    shrunk = await shrink_schedule(result, failure_of, tries, SEEDS_PER_CANDIDATE)
+    return shrunk or parse_schedule(result.schedule)
 
 
 def _with_evidence(result: ChaosResult, history: History, settled_s: float) -> ChaosResult:

@@ -1,38 +1,52 @@
-"""`python -m lab.chaos_storage`: `hvlab chaos --storage` with seed 1 and a temporary home."""
+"""`python -m tests.rigs.storage_chaos`: the storage rounds, in a temporary home folder."""
 
 import shutil
 import tempfile
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, Literal
 
 import typer
 
-from cli.errors import EXIT_FAILED, EXIT_OK, Inconclusive, Interrupted
-from cli.io.runner import INTERRUPTED
-from lab.commands.labs import progress_printer
-from lab.commands.verify.chaos import STORAGE_ROUNDS, run_storage
-from lab.common.errors import LabError
-from lab.deploy.cluster import ANY_PORT
+from cli.errors import EXIT_OK
+from cli.io.runner import run
+from cli.session import Json
+from lab.commands.labs import print_json, progress_printer
+from lab.commands.verify.chaos import lab_environment
+from lab.deploy.fabrics import FABRICS
 from lab.process.home import Home
+from lab.process.interrupts import cancel_on_signals
+from lab.verify.scenarios.results import EXIT_CODES
+from tests.rigs.command import run_command
+from tests.rigs.storage_chaos.rounds import run_storage_chaos, summary_lines
 
 
 def main(
-    rounds: Annotated[int, typer.Option(min=1, help="Number of rounds.")] = STORAGE_ROUNDS,
+    rounds: Annotated[int, typer.Option(min=1, help="Number of rounds.")] = 200,
     seed: Annotated[int, typer.Option(min=0, help="Seed for the choice of faults.")] = 1,
-    as_json: Annotated[bool, typer.Option("--json", help="Print the result as JSON.")] = False,
+    fabric: Annotated[
+        Literal["loopback", "netns", "compose"], typer.Option(help="Where to run.")
+    ] = "loopback",
+    as_json: Json = False,
 ) -> None:
     """Inject storage faults, then check that the disks hold every acknowledged write."""
     note = progress_printer(as_json=False)  # progress goes to stderr, also with --json
     folder = Path(tempfile.mkdtemp(prefix="hvlab-chaos-"))
+    code = None
     try:
-        code = run_storage(seed, rounds, Home(folder / "home"), ANY_PORT, note, as_json)
-    except LabError as exc:
-        note(f"hvlab: {exc}")
-        code = INTERRUPTED if isinstance(exc, Interrupted) else EXIT_FAILED
-        if isinstance(exc, Inconclusive):
-            code = exc.exit_code
-    if code == EXIT_OK:
-        shutil.rmtree(folder, ignore_errors=True)
+        with lab_environment(Home(folder / "home"), FABRICS[fabric](), note) as environment:
+            outcome = run(cancel_on_signals(run_storage_chaos(seed, rounds, environment)))
+        code = EXIT_CODES[outcome.verdict]
+    finally:
+        if code == EXIT_OK:
+            shutil.rmtree(folder, ignore_errors=True)
+        else:
+            note(f"logs: {folder}")
+    if as_json:
+        print_json(outcome.data)
     else:
-        note(f"logs: {folder}")
+        typer.echo("\n".join(summary_lines(outcome.data)))
     raise typer.Exit(code)
+
+
+if __name__ == "__main__":
+    run_command(main)

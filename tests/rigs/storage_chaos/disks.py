@@ -8,8 +8,8 @@ import xxhash
 
 from agent.guests.checksummed_blocks import ENTRY, parse_block
 from agent.storage.vhd.blocks import merge_ranges
-from lab.verify.chaos.storage.evidence import LedgerEntry
 from lab.verify.recording.images import disk_pieces, files_in
+from tests.rigs.storage_chaos.evidence import LedgerEntry
 
 LUN_BLOCK_BYTES = 512
 

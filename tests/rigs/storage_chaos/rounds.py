@@ -1,4 +1,4 @@
-"""The rounds of `hvlab chaos --storage`, on a lab with a SAN and guests that write ledgers.
+"""The rounds of `make chaos-storage`, on a lab with a SAN and guests that write ledgers.
 
 Each round is an episode of one fault or one operation, which is judged like any other. At
 the end the guests are stopped, and the SAN's log and the contents of its LUNs are compared with
@@ -24,9 +24,6 @@ from lab.common.polling import until
 from lab.topology.topology import Topology
 from lab.verify.chaos.episodes import Episodes, with_episodes
 from lab.verify.chaos.live_actions import MIGRATE, LiveAction
-from lab.verify.chaos.storage.disks import LUN_BLOCK_BYTES, readable_entries
-from lab.verify.chaos.storage.evidence import Findings, LedgerEntry, Ownership, check_storage
-from lab.verify.chaos.storage.monitor import LedgerMonitor
 from lab.verify.checker.evidence import Evidence
 from lab.verify.scenarios.expectations import Verdict
 from lab.verify.scenarios.judged.judged_run import RECOVERY_TIMEOUT_S
@@ -44,6 +41,9 @@ from protocol.event_ids import EventId
 from protocol.names import ClusterId, Incarnation, QuorumMode
 from protocol.units import plural
 from san.io.write_log import is_truncated, keeping_write_log, read_write_log
+from tests.rigs.storage_chaos.disks import LUN_BLOCK_BYTES, readable_entries
+from tests.rigs.storage_chaos.evidence import Findings, LedgerEntry, Ownership, check_storage
+from tests.rigs.storage_chaos.monitor import LedgerMonitor
 
 NODES = 3
 VOLUMES = 2

@@ -1,11 +1,11 @@
-"""Shared set-up for tests of `lab/verify/simulation/invariants/liveness.py`."""
+"""Shared set-up for tests of `tests/rigs/sim/invariants/liveness.py`."""
 
 from coordinator.requests import Accepted
 from coordinator.vms.create_request import CreateVm
 from coordinator.vms.group_operations import SetGroup
-from lab.verify.selftest.seeds.storage_seeds import ledger_vm
 from lab.verify.simulation.cluster import SimCluster, SimConfig
 from lab.verify.simulation.storage.volume_operators import make_volumes
+from tests.rigs.sim.seeds.storage_seeds import ledger_vm
 
 NODES = ("node1", "node2", "node3")
 

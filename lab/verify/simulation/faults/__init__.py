@@ -1,5 +1,4 @@
 """Faults that can be injected into a simulated cluster.
 
-Start at `catalog`, which defines the `Fault` protocol and lists the faults by name; shared-storage
-faults are listed in `storage`.
+Start at `catalog`, which defines the `Fault` protocol and lists the faults by name.
 """

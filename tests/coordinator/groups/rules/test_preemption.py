@@ -11,7 +11,6 @@ from coordinator.store.rule_rows import AffinityRule, GroupSet, RuleType
 from coordinator.vms.create_request import CreateVm
 from coordinator.vms.group_operations import MoveGroup, SetGroup
 from coordinator.vms.lifecycle import StartVm, StopVm
-from lab.verify.selftest.seeds.storage_seeds import ledger_vm
 from lab.verify.simulation import saved
 from lab.verify.simulation.cluster import MEMORY_BYTES, SimCluster, SimConfig
 from lab.verify.simulation.storage.volume_operators import make_volumes
@@ -21,6 +20,7 @@ from protocol.windows.personalities import Personality
 from tests import mutants
 from tests.coordinator.groups.rules.clusters import bring_back, cluster, flags, lose, vm
 from tests.coordinator.operating import accepted, group, placement, refusal
+from tests.rigs.sim.seeds.storage_seeds import ledger_vm
 from tests.support.lab.invariants_liveness import ask
 
 HIGH, MEDIUM, LOW = ({"Priority": priority} for priority in (3000, 2000, 1000))

@@ -7,12 +7,12 @@ import pytest
 
 from agent.guests.checksummed_blocks import ENTRY, write_block
 from agent.storage.vhd.io.operations import copy_file, merge_vhd, resize_vhd
-from lab.verify.chaos.storage.disks import readable_entries, scan_entries
 from lab.verify.recording.images import disk_pieces, files_in, read_pieces
 from protocol.names import VhdKind
 from protocol.vm_files import VhdPath
 from tests.agent.storage.vhd.io.disks import SIZE, make_chain, scribble
 from tests.agent.storage.volume_cluster import VOLUME, VolumeCluster
+from tests.rigs.storage_chaos.disks import readable_entries, scan_entries
 
 CHAIN = [VhdPath(VOLUME, f"vm/{name}.vhd") for name in ("base", "middle", "top")]
 

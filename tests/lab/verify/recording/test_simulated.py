@@ -13,13 +13,13 @@ from lab.verify.checker.invariants import CheckResult, check_record
 from lab.verify.checker.record import Access, Line, Record, read_record, serialize_line
 from lab.verify.checker.writes import check_writes
 from lab.verify.recording.simulated import SimRecorder
-from lab.verify.selftest.seeds import migration_seeds, storage_seeds
 from lab.verify.simulation.cluster import SimCluster
 from lab.verify.simulation.invariants.checker import Checker
 from lab.verify.simulation.violation import Violation
 from tests import directed_scenarios, mutants, vote_scenarios
 from tests.lab.verify.checker.lines import violations
 from tests.mutants import instead
+from tests.rigs.sim.seeds import migration_seeds, storage_seeds
 
 EARS = (
     "after_event",

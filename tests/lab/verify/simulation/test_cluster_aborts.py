@@ -5,15 +5,15 @@ import pytest
 from coordinator.migration.migrate_request import MigrateVm
 from coordinator.storage.volumes.plans import RedirectVolume
 from coordinator.vms.create_request import CreateVm
-from lab.verify.selftest.seeds.storage_seeds import ledger_vm
 from lab.verify.simulation.cluster import SimCluster, SimConfig
 from lab.verify.simulation.faults.catalog import KillCoordinator
-from lab.verify.simulation.invariants import liveness
 from lab.verify.simulation.storage.volume_operators import make_volumes
 from lab.verify.simulation.violation import Violation
 from protocol.names import Outcome, Step, Verify
 from protocol.windows.personalities import Personality
 from tests import mutants
+from tests.rigs.sim.invariants import liveness
+from tests.rigs.sim.seeds.storage_seeds import ledger_vm
 
 
 class Lab:

@@ -6,10 +6,10 @@ from coordinator.membership.forming import JoinNode
 from coordinator.membership.shutdown import StopCluster
 from coordinator.requests import Accepted, Unknown
 from lab.verify.simulation.faults.catalog import LAB_FAULTS, Cut, paths_between
-from lab.verify.simulation.invariants.quorum import check_no_guest_pauses, vote_problems
 from protocol.names import QuorumMode, Timing
 from tests.administration_scenarios import SPARE, ask, lab
 from tests.directed_scenarios import ONE, THREE
+from tests.rigs.sim.invariants.quorum import check_no_guest_pauses, vote_problems
 from tests.vote_scenarios import split
 
 

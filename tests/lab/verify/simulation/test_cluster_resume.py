@@ -8,10 +8,10 @@ from agent.events import Connected
 from agent.migration.reconnect_events import Reconnected
 from coordinator.migration.migrate_request import MigrateVm
 from coordinator.vms.create_request import CreateVm
-from lab.verify.selftest.matrix.cell_runner import SOURCE, TARGET, TIMING, VM
 from lab.verify.simulation.cluster import SimCluster, SimConfig
 from lab.verify.simulation.operators import wave_vm
 from protocol.names import AttemptId, NodeName, Step, Verify
+from tests.rigs.sim.matrix.cell_runner import SOURCE, TARGET, TIMING, VM
 
 NODES = (SOURCE, TARGET)
 

@@ -16,9 +16,9 @@ from coordinator.vms.create_request import CreateVm
 from coordinator.vms.group_operations import MoveGroup
 from coordinator.vms.lifecycle import StartVm
 from coordinator.vms.saving import SaveVm
-from lab.verify.selftest.seeds.storage_seeds import ledger_vm
 from lab.verify.simulation.cluster import SimCluster, SimConfig
 from protocol.names import NodeName, Timing, VmName, VolumeName
+from tests.rigs.sim.seeds.storage_seeds import ledger_vm
 
 VMS = tuple(VmName(f"vm{number}") for number in (1, 2, 3))
 WORK_S = 90.0

@@ -2,8 +2,8 @@
 
 from typing import Any
 
-from lab.verify.selftest.exploration.world import Coordinator, Machine, World
 from protocol.names import Incarnation
+from tests.rigs.sim.exploration.world import Coordinator, Machine, World
 
 MAJORITY = 2
 ROW_CACHE_SIZE = 4096

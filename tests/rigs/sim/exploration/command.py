@@ -9,9 +9,9 @@ from dataclasses import replace
 from rich.table import Table
 
 from cli.io.terminal import Terminal
-from lab.verify.selftest.exploration.deviations import Budget
-from lab.verify.selftest.exploration.parallel import explore, find_scenario
-from lab.verify.selftest.exploration.stories import SCENARIOS, Scenario
+from tests.rigs.sim.exploration.deviations import Budget
+from tests.rigs.sim.exploration.parallel import explore, find_scenario
+from tests.rigs.sim.exploration.stories import SCENARIOS, Scenario
 
 
 def explore_and_print(
@@ -49,7 +49,7 @@ def explore_and_print(
 
 def main() -> int:
     parser = argparse.ArgumentParser(
-        prog="python -m lab.verify.selftest.exploration.command",
+        prog="python -m tests.rigs.sim.exploration.command",
         description="Explore every execution of a short scenario on the real cores, with "
         "crashes, frozen nodes, leader changes and lost, delayed or duplicated "
         "messages at every point.",

@@ -3,9 +3,10 @@
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
-from lab.verify.selftest.exploration.execution import next_actor
-from lab.verify.selftest.exploration.lifecycle import break_link, kill, kill_leader
-from lab.verify.selftest.exploration.world import (
+from protocol.names import NodeName
+from tests.rigs.sim.exploration.execution import next_actor
+from tests.rigs.sim.exploration.lifecycle import break_link, kill, kill_leader
+from tests.rigs.sim.exploration.world import (
     NODES,
     TIMING,
     Coordinator,
@@ -14,7 +15,6 @@ from lab.verify.selftest.exploration.world import (
     Machine,
     World,
 )
-from protocol.names import NodeName
 
 DELAYS_S = (0.0, TIMING.delay_s, TIMING.grant_s + TIMING.delay_s)
 """Message delays: behind everything in flight, by one heartbeat, and until lease grants have

@@ -15,8 +15,11 @@ from coordinator import events as lead_events
 from coordinator.core import CoordinatorCore
 from coordinator.events import LinkId, RequestId
 from coordinator.requests import Request
-from lab.verify.selftest.exploration.guests import Guest
-from lab.verify.selftest.exploration.lifecycle import (
+from protocol.messages import RoundEnded, RoundRecord
+from protocol.messages.validations import Measure, PathProbe, PeerProbeResults, ProbePeers
+from protocol.names import Hold, NodeName
+from tests.rigs.sim.exploration.guests import Guest
+from tests.rigs.sim.exploration.lifecycle import (
     connect,
     disconnect,
     drop_link,
@@ -25,13 +28,13 @@ from lab.verify.selftest.exploration.lifecycle import (
     local_item,
     start,
 )
-from lab.verify.selftest.exploration.postcopy import (
+from tests.rigs.sim.exploration.postcopy import (
     connection_lost_item,
     execute_postcopy_action,
     lacks_pages,
     on_postcopy_item,
 )
-from lab.verify.selftest.exploration.world import (
+from tests.rigs.sim.exploration.world import (
     NETWORK,
     NODES,
     Coordinator,
@@ -40,9 +43,6 @@ from lab.verify.selftest.exploration.world import (
     World,
     coordinator_config,
 )
-from protocol.messages import RoundEnded, RoundRecord
-from protocol.messages.validations import Measure, PathProbe, PeerProbeResults, ProbePeers
-from protocol.names import Hold, NodeName
 
 DIGEST = b"same"
 ROWS_MAX = 10_000

@@ -9,11 +9,11 @@ import pickle
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
-from lab.verify.selftest.exploration.checker import StateChecker, Violation
-from lab.verify.selftest.exploration.deviations import Budget, Deviation, apply, deviations
-from lab.verify.selftest.exploration.execution import step
-from lab.verify.selftest.exploration.fingerprint import fingerprint
-from lab.verify.selftest.exploration.world import TIMING, World
+from tests.rigs.sim.exploration.checker import StateChecker, Violation
+from tests.rigs.sim.exploration.deviations import Budget, Deviation, apply, deviations
+from tests.rigs.sim.exploration.execution import step
+from tests.rigs.sim.exploration.fingerprint import fingerprint
+from tests.rigs.sim.exploration.world import TIMING, World
 
 OUTAGE_MAX_S = 4 * (TIMING.grant_s + TIMING.delay_s + TIMING.grant_expiry_s)
 """The longest allowed time without a running copy while liveness is required: failure detection,

@@ -21,9 +21,9 @@ from agent.config import Limits
 from agent.membership.heartbeat import Heartbeats
 from coordinator.groups.health import History
 from coordinator.store.cache import StoreCache
-from lab.verify.selftest.exploration.world import START_TIME_S, TIMING, World
 from lab.verify.simulation.store import MemoryStore
 from protocol.names import Endpoint, Member, Timing, View, VmSpec, VoteConfig
+from tests.rigs.sim.exploration.world import START_TIME_S, TIMING, World
 
 LONG_PAST_S = -4 * TIMING.grant_s
 MIN_TIMESTAMP_S = START_TIME_S * 0.9

@@ -7,7 +7,8 @@ from agent.core import AgentCore
 from agent.migration.postcopy.events import PostcopyDisconnected
 from coordinator import events as lead_events
 from coordinator.events import LinkId
-from lab.verify.selftest.exploration.world import (
+from protocol.names import Incarnation
+from tests.rigs.sim.exploration.world import (
     RECONNECT_DELAY_S,
     RESTART_DELAY_S,
     ControlLink,
@@ -17,7 +18,6 @@ from lab.verify.selftest.exploration.world import (
     World,
     agent_config,
 )
-from protocol.names import Incarnation
 
 
 def local_item(machine: Machine, kind: str, payload: Any) -> Item:

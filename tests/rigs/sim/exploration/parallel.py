@@ -10,10 +10,10 @@ from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
 
 from lab.process.interrupts import shielding_children
-from lab.verify.selftest.exploration.deviations import Budget
-from lab.verify.selftest.exploration.explorer import Explorer, SearchStats
-from lab.verify.selftest.exploration.stories import SCENARIOS, Scenario
 from protocol.units import plural
+from tests.rigs.sim.exploration.deviations import Budget
+from tests.rigs.sim.exploration.explorer import Explorer, SearchStats
+from tests.rigs.sim.exploration.stories import SCENARIOS, Scenario
 
 BATCH_SIZE = 20
 """Branches per job."""

@@ -22,11 +22,11 @@ from agent.migration.postcopy.events import (
     ServePages,
     StopWorker,
 )
-from lab.verify.selftest.exploration.guests import Guest
-from lab.verify.selftest.exploration.lifecycle import local_item
-from lab.verify.selftest.exploration.world import Item, Machine, World
 from protocol.messages import MissingPages, RoundRecord
 from protocol.names import AttemptId
+from tests.rigs.sim.exploration.guests import Guest
+from tests.rigs.sim.exploration.lifecycle import local_item
+from tests.rigs.sim.exploration.world import Item, Machine, World
 
 GONE = "the peer is gone."
 

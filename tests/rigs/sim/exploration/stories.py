@@ -7,11 +7,11 @@ from functools import partial
 from coordinator.membership.forming import FormCluster
 from coordinator.migration.migrate_request import MigrateVm
 from coordinator.vms.create_request import CreateVm
-from lab.verify.selftest.exploration.execution import start_leader, step, submit
-from lab.verify.selftest.exploration.guests import Guest
-from lab.verify.selftest.exploration.lifecycle import kill, start
-from lab.verify.selftest.exploration.world import NODES, START_TIME_S, TIMING, World
 from protocol.names import PAGE_BYTES, Fill, Hold, NodeName, Verify, VmName, VmSpec, Workload
+from tests.rigs.sim.exploration.execution import start_leader, step, submit
+from tests.rigs.sim.exploration.guests import Guest
+from tests.rigs.sim.exploration.lifecycle import kill, start
+from tests.rigs.sim.exploration.world import NODES, START_TIME_S, TIMING, World
 
 VM = VmName("vm")
 FAULT_WINDOW_MAX_S = 6 * TIMING.grant_s

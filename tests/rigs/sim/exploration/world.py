@@ -15,7 +15,6 @@ from agent.core import AgentCore
 from coordinator.config import CoordinatorConfig, Network
 from coordinator.core import CoordinatorCore
 from coordinator.events import LinkId
-from lab.verify.selftest.exploration.guests import Guest, Guests
 from lab.verify.simulation.store import MemoryStore
 from protocol.names import (
     PAGE_BYTES,
@@ -25,6 +24,7 @@ from protocol.names import (
     NodeName,
     Timing,
 )
+from tests.rigs.sim.exploration.guests import Guest, Guests
 
 NODES = (NodeName("n1"), NodeName("n2"), NodeName("n3"))
 NETWORK = NetworkName("lan")

@@ -11,13 +11,13 @@ from coordinator.quorum.force import ForceQuorum
 from coordinator.quorum.reconfigure import SetQuorum, SetWeight
 from coordinator.requests import Accepted, Request, Response
 from coordinator.store.interface import Row
-from lab.verify.simulation.administrator import node_rows
 from lab.verify.simulation.cluster import SimCluster
 from lab.verify.simulation.invariants.votes import Value
 from lab.verify.simulation.violation import Violation, with_id
 from lab.verify.simulation.witness import witness_path
 from protocol.names import NodeName, QuorumMode
 from protocol.windows.personalities import Feature
+from tests.rigs.sim.administrator import node_rows
 
 LEASE_SAMPLE_INTERVAL_S = 0.1
 CONCURRENT_REQUEST_S = 0.5

@@ -13,12 +13,8 @@ from lab.verify.checker import finding
 from lab.verify.checker.invariants import check_record
 from lab.verify.checker.record import Line, Record
 from lab.verify.recording.simulated import SimRecorder
-from lab.verify.selftest.matrix.cells import Cell
-from lab.verify.selftest.matrix.rows import ROWS, FaultRow, Migration, Requirement
-from lab.verify.selftest.seeds.storage_seeds import ledger_vm
 from lab.verify.simulation.cluster import SimCluster, SimConfig
 from lab.verify.simulation.faults.catalog import Fault
-from lab.verify.simulation.faults.unhealed import unhealed_faults
 from lab.verify.simulation.migration import SourceStreams
 from lab.verify.simulation.operators import wave_vm
 from lab.verify.simulation.storage.volume_operators import (
@@ -27,6 +23,10 @@ from lab.verify.simulation.storage.volume_operators import (
     volume_problems,
 )
 from protocol.names import AttemptId, NodeName, QuorumMode, Step, Timing, VmName
+from tests.rigs.sim.faults.unhealed import unhealed_faults
+from tests.rigs.sim.matrix.cells import Cell
+from tests.rigs.sim.matrix.rows import ROWS, FaultRow, Migration, Requirement
+from tests.rigs.sim.seeds.storage_seeds import ledger_vm
 
 SEED = 3
 TIMING = Timing(1.0, 3, grace_s=6.0)

@@ -5,8 +5,8 @@ Impossible combinations are listed with the reason.
 
 from dataclasses import dataclass
 
-from lab.verify.selftest.matrix.moments import STATE_MOMENTS, STEP_MOMENTS, Moment
-from lab.verify.selftest.matrix.rows import ROWS
+from tests.rigs.sim.matrix.moments import STATE_MOMENTS, STEP_MOMENTS, Moment
+from tests.rigs.sim.matrix.rows import ROWS
 
 STATE_ROWS = (
     "source: kill, 9 s",

@@ -85,7 +85,7 @@ STATES: dict[str, dict[str, tuple[type, MigrationSetup]]] = {
 }
 """By end and moment name: the state class, and the setup that reaches it.
 
-The names appear in `hvlab sim --matrix --json` and must not change when a class is renamed. Every
+The names appear in `sim --matrix --json` and must not change when a class is renamed. Every
 state needs an entry except `Done`, in which the state machine is discarded at once.
 """
 

@@ -7,12 +7,12 @@ from typing import Any
 
 from lab.faults.catalog import CATALOG
 from lab.report.page import Machine, Page, Section, Summary, Table, Tone, render_page
-from lab.verify.selftest.matrix.cell_runner import CellResult, Verdict
-from lab.verify.selftest.matrix.cells import IMPOSSIBLE, STATE_ROWS, Cell
-from lab.verify.selftest.matrix.moments import STATE_MOMENTS, STEP_MOMENTS
-from lab.verify.selftest.matrix.rows import ACTORS, ROWS
 from protocol.names import Step
 from protocol.units import plural
+from tests.rigs.sim.matrix.cell_runner import CellResult, Verdict
+from tests.rigs.sim.matrix.cells import IMPOSSIBLE, STATE_ROWS, Cell
+from tests.rigs.sim.matrix.moments import STATE_MOMENTS, STEP_MOMENTS
+from tests.rigs.sim.matrix.rows import ACTORS, ROWS
 
 TITLE = "Every fault at every step and state of a migration"
 SYMBOLS = {"committed": "T", "aborted": "S", "never opened": "-"}

@@ -10,7 +10,6 @@ from dataclasses import dataclass
 from functools import partial
 
 from lab.verify.simulation.cluster import SimCluster
-from lab.verify.simulation.faults import operators
 from lab.verify.simulation.faults.catalog import (
     LAB_FAULTS,
     NODE_FAULTS,
@@ -20,10 +19,11 @@ from lab.verify.simulation.faults.catalog import (
     cut_between,
     paths_between,
 )
-from lab.verify.simulation.faults.network import Delay, Flap, LimitBandwidth, ResetConnection
-from lab.verify.simulation.faults.storage import STORAGE_FAULTS
 from lab.verify.simulation.net import NetPath
 from protocol.names import AttemptId, NodeName, VmName
+from tests.rigs.sim.faults import operators
+from tests.rigs.sim.faults.network import Delay, Flap, LimitBandwidth, ResetConnection
+from tests.rigs.sim.faults.storage import STORAGE_FAULTS
 
 DEFAULT_DURATION_S = 9.0
 """The default duration of a fault: three leases."""

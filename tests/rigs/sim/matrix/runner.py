@@ -8,10 +8,10 @@ from rich.console import Console
 
 from cli.io.terminal import Terminal
 from lab.report.page import as_rich
-from lab.verify.selftest.matrix import report
-from lab.verify.selftest.matrix.cell_runner import SEED, CellResult, Verdict, run_cell
-from lab.verify.selftest.matrix.cells import CELLS
-from lab.verify.simulation.seed_pool import run_with_progress
+from tests.rigs.sim.matrix import report
+from tests.rigs.sim.matrix.cell_runner import SEED, CellResult, Verdict, run_cell
+from tests.rigs.sim.matrix.cells import CELLS
+from tests.rigs.sim.seed_pool import run_with_progress
 
 
 def run_matrix(

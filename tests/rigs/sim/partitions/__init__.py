@@ -1,1 +1,1 @@
-"""The sweep of `hvlab sim --exhaustive`: every network partition in every quorum mode."""
+"""The sweep of `sim --exhaustive`: every network partition in every quorum mode."""

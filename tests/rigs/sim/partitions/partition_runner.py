@@ -6,7 +6,12 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from coordinator.vms.create_request import CreateVm
-from lab.verify.selftest.partitions.partitions import (
+from lab.verify.simulation.cluster import WITNESS_BY_MODE, SimCluster, SimConfig
+from lab.verify.simulation.faults.catalog import Cut
+from lab.verify.simulation.operators import wave_vm
+from lab.verify.simulation.witness import witness_path
+from protocol.names import NodeName, QuorumMode, Timing, VmName
+from tests.rigs.sim.partitions.partitions import (
     Expectation,
     Partition,
     expected_outcome,
@@ -16,11 +21,6 @@ from lab.verify.selftest.partitions.partitions import (
     needs_pruning,
     partitions,
 )
-from lab.verify.simulation.cluster import WITNESS_BY_MODE, SimCluster, SimConfig
-from lab.verify.simulation.faults.catalog import Cut
-from lab.verify.simulation.operators import wave_vm
-from lab.verify.simulation.witness import witness_path
-from protocol.names import NodeName, QuorumMode, Timing, VmName
 
 TIMING = Timing(1.0, 3, grace_s=12.0)
 SIZES = (3, 4, 5, 7)

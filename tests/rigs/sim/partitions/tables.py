@@ -1,14 +1,14 @@
-"""The partition sweep of `hvlab sim --tables`: every network partition in every quorum mode."""
+"""The partition sweep of `sim --exhaustive`: every network partition in every quorum mode."""
 
 import time
 from typing import Any
 
 from rich.console import Console
 
-from lab.verify.selftest.partitions import partition_runner
-from lab.verify.selftest.partitions.partitions import failover_max_s, heal_max_s
-from lab.verify.simulation.seed_pool import run_with_progress
 from protocol.names import QuorumMode
+from tests.rigs.sim.partitions import partition_runner
+from tests.rigs.sim.partitions.partitions import failover_max_s, heal_max_s
+from tests.rigs.sim.seed_pool import run_with_progress
 
 
 def run_partitions(processes: int, console: Console) -> bool:

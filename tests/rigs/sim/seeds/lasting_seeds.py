@@ -1,4 +1,4 @@
-"""`hvlab sim --lasting`: each seed holds a few faults for minutes, on a cluster short of memory.
+"""`sim --lasting`: each seed holds a few faults for minutes, on a cluster short of memory.
 
 Consecutive seeds cycle through every personality with every witness that it supports.
 """
@@ -12,8 +12,6 @@ from coordinator.migration import fairness
 from coordinator.migration.migrate_request import MigrateVm
 from coordinator.vms.create_request import CreateVm
 from coordinator.vms.group_operations import SetGroup
-from lab.verify.selftest.seeds import releases
-from lab.verify.selftest.seeds.runner import Profile, Report, SeedRun
 from lab.verify.simulation.cluster import (
     MEMORY_BYTES,
     SHARE_WITNESS,
@@ -22,7 +20,6 @@ from lab.verify.simulation.cluster import (
     random_clock_rates,
 )
 from lab.verify.simulation.faults.catalog import LAB_FAULTS, NODE_FAULTS, Cut, Fault, paths_between
-from lab.verify.simulation.invariants.stability import check_stability
 from lab.verify.simulation.invariants.status import check_status
 from lab.verify.simulation.operators import Operators
 from protocol.event_ids import EventId
@@ -39,6 +36,9 @@ from protocol.names import (
 )
 from protocol.units import plural
 from protocol.windows.personalities import Feature, Personality
+from tests.rigs.sim.invariants.stability import check_stability
+from tests.rigs.sim.seeds import releases
+from tests.rigs.sim.seeds.runner import Profile, Report, SeedRun
 
 CLOUD_WITNESS = replace(SHARE_WITNESS, name="Cloud Witness", kind=WitnessKind.CLOUD)
 SETUPS = tuple(
@@ -206,4 +206,4 @@ def _totals(reports: Sequence[Report[LastingStats]]) -> list[str]:
     ]
 
 
-PROFILE = Profile("hvlab sim --lasting", LastingRun, totals=_totals)
+PROFILE = Profile("python -m tests.rigs.sim --lasting", LastingRun, totals=_totals)

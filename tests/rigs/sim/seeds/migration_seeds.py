@@ -1,4 +1,4 @@
-"""`hvlab sim`: each seed runs a random cluster with random operator requests and faults.
+"""`make sim`: each seed runs a random cluster with random operator requests and faults.
 
 Safety is checked after every event, and liveness after all faults have healed. Some seeds first
 keep their last faults, to check the status of a cluster that is not repaired.
@@ -10,15 +10,15 @@ from dataclasses import dataclass
 
 from rich.table import Table
 
-from lab.verify.selftest.seeds.random_faults import CELLS, NO_STEP, Cell, Chaos, random_config
-from lab.verify.selftest.seeds.releases import FeatureOperators, with_release
-from lab.verify.selftest.seeds.runner import Profile, Report, SeedRun
 from lab.verify.simulation.cluster import SimConfig
 from lab.verify.simulation.faults.catalog import FAULTS
 from lab.verify.simulation.invariants.status import check_status
 from lab.verify.simulation.operators import POST_COPY, PURE_POST_COPY, Operators
 from protocol.names import Step
 from protocol.units import plural
+from tests.rigs.sim.seeds.random_faults import CELLS, NO_STEP, Cell, Chaos, random_config
+from tests.rigs.sim.seeds.releases import FeatureOperators, with_release
+from tests.rigs.sim.seeds.runner import Profile, Report, SeedRun
 
 FAULTY_MAX_S = 1500.0
 HOLD_EVERY = 6
@@ -171,4 +171,4 @@ def _step_legend() -> str:
     return "\n".join(", ".join(entries[at : at + 2]) for at in range(0, len(entries), 2))
 
 
-PROFILE = Profile("hvlab sim", MigrationRun, totals=_totals, table=coverage_table)
+PROFILE = Profile("python -m tests.rigs.sim", MigrationRun, totals=_totals, table=coverage_table)

@@ -14,15 +14,15 @@ from typing import Any
 from agent.storage.csv.client import Phase
 from coordinator.requests import Accepted, Request, Response
 from coordinator.vms.group_operations import MoveGroup, SetGroup
-from lab.verify.selftest.seeds.releases import functional_level
 from lab.verify.simulation.cluster import SimCluster
 from lab.verify.simulation.faults.catalog import Cut
-from lab.verify.simulation.faults.storage import LosePath, PreemptKey, StallPath
-from lab.verify.simulation.invariants import liveness
 from lab.verify.simulation.storage.san import PORTALS
 from lab.verify.simulation.violation import Violation
 from protocol.names import NodeName, VmName
 from protocol.windows.personalities import Feature
+from tests.rigs.sim.faults.storage import LosePath, PreemptKey, StallPath
+from tests.rigs.sim.invariants import liveness
+from tests.rigs.sim.seeds.releases import functional_level
 
 ANSWER_S = 10.0
 REDIRECT_S = 20.0

@@ -1,4 +1,4 @@
-"""`hvlab sim --quorum`: an administrator changes membership and votes, also under faults."""
+"""`sim --quorum`: an administrator changes membership and votes, also under faults."""
 
 import collections
 import functools
@@ -14,16 +14,16 @@ from coordinator.requests import Accepted, Request, Response
 from coordinator.resources.core_groups import CLUSTER_GROUP
 from coordinator.vms.create_request import CreateVm
 from coordinator.vms.group_operations import MoveGroup
-from lab.verify.selftest.seeds.lasting_seeds import random_config
-from lab.verify.selftest.seeds.runner import Profile, Report, SeedRun
-from lab.verify.simulation.administrator import GENERATORS, node_rows
 from lab.verify.simulation.faults.catalog import LAB_FAULTS, NODE_FAULTS, Cut, Fault, paths_between
-from lab.verify.simulation.invariants import quorum
-from lab.verify.simulation.invariants.stability import check_stability
 from lab.verify.simulation.invariants.status import check_status, watch_vote_counts
 from lab.verify.simulation.operators import Operators, wave_vm
 from protocol.names import VmName
 from protocol.units import plural
+from tests.rigs.sim.administrator import GENERATORS, node_rows
+from tests.rigs.sim.invariants import quorum
+from tests.rigs.sim.invariants.stability import check_stability
+from tests.rigs.sim.seeds.lasting_seeds import random_config
+from tests.rigs.sim.seeds.runner import Profile, Report, SeedRun
 
 FAULTS = (
     *("kill", "kill", "kill", "pause", "isolate", "cut-coordinator"),
@@ -193,4 +193,4 @@ def _totals(reports: Sequence[Report[Accepts]]) -> list[str]:
     ]
 
 
-PROFILE = Profile("hvlab sim --quorum", QuorumRun, totals=_totals)
+PROFILE = Profile("python -m tests.rigs.sim --quorum", QuorumRun, totals=_totals)

@@ -1,16 +1,16 @@
-"""`hvlab sim --rare`: each seed runs one rare fault sequence on an otherwise healthy cluster."""
+"""`sim --rare`: each seed runs one rare fault sequence on an otherwise healthy cluster."""
 
 from collections.abc import Sequence
 from dataclasses import replace
 from random import Random
 
 from coordinator.vms.create_request import CreateVm
-from lab.verify.selftest.seeds.rare_sequences import SEQUENCES, VM, FaultContext
-from lab.verify.selftest.seeds.runner import Profile, Report, SeedRun
 from lab.verify.simulation.cluster import random_clock_rates
 from lab.verify.simulation.operators import wave_vm
 from protocol.names import NodeName
 from protocol.units import plural
+from tests.rigs.sim.seeds.rare_sequences import SEQUENCES, VM, FaultContext
+from tests.rigs.sim.seeds.runner import Profile, Report, SeedRun
 
 
 class RareRun(SeedRun[None]):
@@ -48,4 +48,4 @@ def _totals(reports: Sequence[Report[None]]) -> list[str]:
     return [plural(sum(report.events for report in reports), "event")]
 
 
-PROFILE = Profile("hvlab sim --rare", RareRun, totals=_totals)
+PROFILE = Profile("python -m tests.rigs.sim --rare", RareRun, totals=_totals)

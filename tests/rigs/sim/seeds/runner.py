@@ -12,8 +12,8 @@ from rich.console import Console
 from rich.table import Table
 
 from lab.verify.simulation.cluster import ClusterHook, SimCluster, SimConfig, no_hook
-from lab.verify.simulation.seed_pool import collect_reports, has_passed, map_seeds, print_verdict
 from protocol.units import plural
+from tests.rigs.sim.seed_pool import collect_reports, has_passed, map_seeds, print_verdict
 
 Stats = TypeVar("Stats")
 
@@ -135,7 +135,7 @@ class SeedRun(ABC, Generic[Stats]):
 
 @dataclass(frozen=True, slots=True)
 class Profile(Generic[Stats]):
-    """A kind of seed that `hvlab sim` offers."""
+    """A kind of seed that `make sim` offers."""
 
     command: str
     """The command that replays a seed, without `--seed`."""

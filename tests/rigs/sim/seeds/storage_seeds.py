@@ -1,4 +1,4 @@
-"""`hvlab sim --storage`: each seed runs ledger VMs on shared volumes, with operator requests and
+"""`sim --storage`: each seed runs ledger VMs on shared volumes, with operator requests and
 faults, and after the recovery one liveness probe.
 
 This is separate from `migration_seeds`, so that storage does not change the runs of those seeds.
@@ -21,21 +21,10 @@ from coordinator.storage.volumes.plans import RedirectVolume
 from coordinator.vms.create_request import CreateVm
 from coordinator.vms.group_operations import MoveGroup
 from coordinator.vms.lifecycle import StartVm, StopVm
-from lab.verify.selftest.seeds.probes import run_probe
-from lab.verify.selftest.seeds.random_faults import NO_STEP, InjectedFault
-from lab.verify.selftest.seeds.releases import (
-    FIRST_SEED,
-    FeatureOperators,
-    functional_level,
-    with_release,
-)
-from lab.verify.selftest.seeds.runner import NotRecovered, Profile, Report, SeedRun
 from lab.verify.simulation.cluster import (
     SimConfig,
     random_clock_rates,
 )
-from lab.verify.simulation.faults.storage import DRAW_ORDER, STORAGE_FAULTS
-from lab.verify.simulation.invariants.liveness import holds_within
 from lab.verify.simulation.net import NetworkNoise
 from lab.verify.simulation.storage.san import BLOCK_BYTES
 from lab.verify.simulation.storage.volume_files import FILE_BLOCKS
@@ -62,6 +51,17 @@ from protocol.names import (
 )
 from protocol.units import plural
 from protocol.windows.personalities import Feature
+from tests.rigs.sim.faults.storage import DRAW_ORDER, STORAGE_FAULTS
+from tests.rigs.sim.invariants.liveness import holds_within
+from tests.rigs.sim.seeds.probes import run_probe
+from tests.rigs.sim.seeds.random_faults import NO_STEP, InjectedFault
+from tests.rigs.sim.seeds.releases import (
+    FIRST_SEED,
+    FeatureOperators,
+    functional_level,
+    with_release,
+)
+from tests.rigs.sim.seeds.runner import NotRecovered, Profile, Report, SeedRun
 
 FAULTY_S = 60.0
 FAULTS_MIN, ACKS_MIN = 2, 10
@@ -287,4 +287,6 @@ def _totals(reports: Sequence[Report[StorageStats]]) -> list[str]:
     ]
 
 
-PROFILE = Profile("hvlab sim --storage", StorageRun, totals=_totals, table=fault_table)
+PROFILE = Profile(
+    "python -m tests.rigs.sim --storage", StorageRun, totals=_totals, table=fault_table
+)

@@ -3,15 +3,15 @@ from dataclasses import replace
 import pytest
 
 from coordinator.properties import SetProperties, SetProperty
-from lab.verify.chaos.actions import FAULTS, OPERATIONS, ChaosAction
-from lab.verify.chaos.generator import ChaosConfig, ChaosGenerator, has_quorum
-from lab.verify.chaos.snapshot import ActiveMigration, ClusterSnapshot
 from lab.verify.scenarios.history import undo_commands
 from lab.verify.scenarios.judged.schedule import Schedule, group_with_undo, parse_schedule_line
 from lab.verify.scenarios.live.lab import check_live_support
 from lab.verify.scenarios.requests import RequestContext, build_request
 from lab.verify.scenarios.script_checks import find_error
-from lab.verify.simulation.administrator import GENERATORS
+from tests.rigs.sim.administrator import GENERATORS
+from tests.rigs.simulated_chaos.actions import FAULTS, OPERATIONS, ChaosAction
+from tests.rigs.simulated_chaos.generator import ChaosConfig, ChaosGenerator, has_quorum
+from tests.rigs.simulated_chaos.snapshot import ActiveMigration, ClusterSnapshot
 
 MODES = ("NodeMajority", "NodeAndDiskMajority", "NodeAndFileShareMajority", "DiskOnly")
 TERMS = ChaosConfig(("node1", "node2", "node3"), "NodeMajority", 6.0, 600.0, ("S5", "S9"))
@@ -39,7 +39,7 @@ def test_same_seed_and_observations_generate_the_same_schedule() -> None:
 
 @pytest.mark.parametrize("mode", MODES)
 def test_concurrent_faults_never_lose_quorum_outside_outages(mode: str, monkeypatch) -> None:
-    monkeypatch.setattr("lab.verify.chaos.generator.OUTAGE_FRACTION", 0.0)
+    monkeypatch.setattr("tests.rigs.simulated_chaos.generator.OUTAGE_FRACTION", 0.0)
     terms = replace(TERMS, mode=mode, nodes=("node1", "node2", "node3", "node4"))
     seen, most = replace(SEEN, members=frozenset(terms.nodes)), 0
     for seed in range(5):

@@ -8,7 +8,6 @@ from pathlib import Path
 import pytest
 
 from lab.verify.chaos import campaign
-from lab.verify.chaos.simulated import SimChaos, replay, run_seed
 from lab.verify.chaos.summary import format_summary, summarize
 from lab.verify.scenarios.aliases import OLD_VERBS
 from lab.verify.scenarios.execution import run_simulated
@@ -16,6 +15,7 @@ from lab.verify.scenarios.expectations import Verdict
 from lab.verify.scenarios.judged.schedule import parse_schedule
 from lab.verify.scenarios.simulated.runner import SimScenarioRunner
 from tests import mutants
+from tests.rigs.simulated_chaos.runs import SimChaos, replay, run_seed, shrink
 
 LASTS_S = 120.0
 
@@ -49,7 +49,7 @@ def test_mutant_failure_is_found_shrunk_and_saved_as_a_scenario(
     with mutant():
         chaos_runs = (run_seed(seed, LASTS_S) for seed in range(60))
         chaos_run = next(chaos_run for chaos_run in chaos_runs if chaos_run.failure)
-        shrunk, _ = asyncio.run(campaign.shrink_failure(chaos_run, None, None))
+        shrunk = asyncio.run(shrink(chaos_run))
         path = campaign.save_schedule(tmp_path, chaos_run, shrunk)
         verdict = run_simulated(path).result.verdict
 

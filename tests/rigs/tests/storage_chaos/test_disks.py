@@ -6,7 +6,7 @@ import numpy as np
 import xxhash
 
 from agent.guests.checksummed_blocks import ENTRY, write_block
-from lab.verify.chaos.storage.disks import LUN_BLOCK_BYTES, scan_entries
+from tests.rigs.storage_chaos.disks import LUN_BLOCK_BYTES, scan_entries
 
 ENTRY_BYTES = 4096
 

@@ -5,9 +5,9 @@ from dataclasses import replace
 
 import pytest
 
-from lab.verify.chaos.storage.evidence import Findings, LedgerEntry, Ownership, check_storage
 from lab.verify.scenarios.expectations import Verdict
 from san.io.write_log import KeysEntry, WriteEntry, WriteLogEntry
+from tests.rigs.storage_chaos.evidence import Findings, LedgerEntry, Ownership, check_storage
 
 A, B = "iqn.2026-01.hvlab:a,i,0x1", "iqn.2026-01.hvlab:b,i,0x1"
 INCARNATION_A, INCARNATION_B = b"aaaaaaa", b"bbbbbbb"

@@ -3,7 +3,7 @@
 from typing import cast
 
 from lab.deploy.cluster import Cluster
-from lab.verify.chaos.storage.monitor import LedgerMonitor
+from tests.rigs.storage_chaos.monitor import LedgerMonitor
 
 
 def test_incarnation_at_returns_the_latest_seen_or_else_the_first() -> None:

@@ -12,14 +12,14 @@ from coordinator.groups.placement_rules import Obstacle, Rule
 from coordinator.membership.pauses import PauseNode
 from coordinator.requests import Declined
 from coordinator.vms.group_operations import MoveGroup, MoveType
-from lab.verify.selftest.seeds.probes import PROBES
-from lab.verify.selftest.seeds.storage_seeds import PROFILE
-from lab.verify.simulation.faults.storage import LosePath, PreemptKey
-from lab.verify.simulation.invariants import liveness
 from lab.verify.simulation.net import NetworkNoise
 from lab.verify.simulation.violation import Violation
 from protocol.error_codes import ErrorCode
 from tests.mutants import instead
+from tests.rigs.sim.faults.storage import LosePath, PreemptKey
+from tests.rigs.sim.invariants import liveness
+from tests.rigs.sim.seeds.probes import PROBES
+from tests.rigs.sim.seeds.storage_seeds import PROFILE
 from tests.support.lab.invariants_liveness import ask, create, with_volume
 
 

@@ -3,11 +3,11 @@
 import pytest
 
 from agent.storage.iscsi.multipath import Paths
-from lab.verify.simulation.faults.storage import LosePath, StallPath
-from lab.verify.simulation.invariants import liveness
 from lab.verify.simulation.violation import Violation
 from protocol.disks import VolumeAccess
 from tests.mutants import instead
+from tests.rigs.sim.faults.storage import LosePath, StallPath
+from tests.rigs.sim.invariants import liveness
 from tests.support.lab.invariants_liveness import create, with_volume
 
 

@@ -8,10 +8,10 @@ from agent.storage.csv.failback import ANSWERS_MIN, PROBE_INTERVAL_S
 from agent.storage.csv.network_choice import ATTACH_TIMEOUT_S, RETRY_INTERVAL_S
 from agent.storage.csv.silence import SILENCE_TIMEOUT_S
 from lab.verify.simulation.faults.catalog import Cut
-from lab.verify.simulation.faults.storage import LosePath, PauseSan
-from lab.verify.simulation.invariants import liveness
 from lab.verify.simulation.net import NetworkNoise
 from protocol.names import Timing
+from tests.rigs.sim.faults.storage import LosePath, PauseSan
+from tests.rigs.sim.invariants import liveness
 from tests.support.lab.invariants_liveness import create, with_volume
 
 

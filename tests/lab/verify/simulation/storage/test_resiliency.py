@@ -10,14 +10,14 @@ from coordinator.resources.control import SetResource
 from coordinator.status.vms import stored_fields, vm_data
 from coordinator.vms.create_request import CreateVm
 from coordinator.vms.reconfigure import SetVm
-from lab.verify.selftest.seeds.storage_seeds import ledger_vm
 from lab.verify.simulation.cluster import SimCluster, SimConfig
-from lab.verify.simulation.faults.storage import CrashSan, PauseSan, PreemptKey
-from lab.verify.simulation.invariants import liveness
 from lab.verify.simulation.storage.volume_operators import make_volumes
 from protocol.names import Verify, Workload
 from protocol.windows.personalities import Personality
 from tests import mutants
+from tests.rigs.sim.faults.storage import CrashSan, PauseSan, PreemptKey
+from tests.rigs.sim.invariants import liveness
+from tests.rigs.sim.seeds.storage_seeds import ledger_vm
 
 NO_ACTION = {"critical_error_action": "None"}
 

@@ -7,12 +7,12 @@ from dataclasses import replace
 import pytest
 
 from agent.vm import holds
-from lab.verify.selftest.exploration import execution, guests
-from lab.verify.selftest.exploration.deviations import Budget, apply, deviations
-from lab.verify.selftest.exploration.explorer import Explorer
-from lab.verify.selftest.exploration.fingerprint import ID_FIELDS, IGNORED_FIELDS, fingerprint
-from lab.verify.selftest.exploration.stories import SCENARIOS, formed_cluster
-from lab.verify.selftest.exploration.world import World
+from tests.rigs.sim.exploration import execution, guests
+from tests.rigs.sim.exploration.deviations import Budget, apply, deviations
+from tests.rigs.sim.exploration.explorer import Explorer
+from tests.rigs.sim.exploration.fingerprint import ID_FIELDS, IGNORED_FIELDS, fingerprint
+from tests.rigs.sim.exploration.stories import SCENARIOS, formed_cluster
+from tests.rigs.sim.exploration.world import World
 
 NOTHING = Budget(crashes=0, messages=0, expiries=0, leaders=0, total=1)
 ONE_OF = {

@@ -5,13 +5,13 @@ from typing import get_args
 import pytest
 
 from agent.migration import source_states, target_states
-from lab.verify.selftest.matrix.cell_runner import RECOVERY_TIMEOUT_S, CellResult, Verdict, run_cell
-from lab.verify.selftest.matrix.cells import ALL_COMBINATIONS, CELLS, IMPOSSIBLE, Cell
-from lab.verify.selftest.matrix.moments import STATE_MOMENTS, STEP_MOMENTS
-from lab.verify.selftest.matrix.rows import ROWS
 from lab.verify.simulation.faults.catalog import FAULTS
-from lab.verify.simulation.faults.storage import STORAGE_FAULTS
 from lab.verify.simulation.operators import PURE_POST_COPY
+from tests.rigs.sim.faults.storage import STORAGE_FAULTS
+from tests.rigs.sim.matrix.cell_runner import RECOVERY_TIMEOUT_S, CellResult, Verdict, run_cell
+from tests.rigs.sim.matrix.cells import ALL_COMBINATIONS, CELLS, IMPOSSIBLE, Cell
+from tests.rigs.sim.matrix.moments import STATE_MOMENTS, STEP_MOMENTS
+from tests.rigs.sim.matrix.rows import ROWS
 
 OF_NODES = ("kill, 9 s", "kill, 0.3 s", "pause-agent, 5 s", "isolate, 9 s")
 OF_LEADERS = (

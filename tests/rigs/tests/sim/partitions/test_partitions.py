@@ -4,15 +4,15 @@ import itertools
 
 import pytest
 
-from lab.verify.selftest.partitions.partition_runner import TIMING, all_partitions, run_partition
-from lab.verify.selftest.partitions.partitions import (
+from lab.verify.simulation.net import cuts_between
+from protocol.names import QuorumMode
+from tests.rigs.sim.partitions.partition_runner import TIMING, all_partitions, run_partition
+from tests.rigs.sim.partitions.partitions import (
     Partition,
     expected_outcome,
     node_names,
     partitions,
 )
-from lab.verify.simulation.net import cuts_between
-from protocol.names import QuorumMode
 from tests.vote_scenarios import split, voting_lab
 
 EVERY = {3: 1, 4: 2, 5: 8, 7: 10}

@@ -3,14 +3,14 @@
 import pytest
 
 from coordinator.resources.control import FailResource
-from lab.verify.selftest.seeds.lasting_seeds import PROFILE, SETUPS, WATCH_S, random_config
-from lab.verify.simulation.invariants.stability import check_stability
-from lab.verify.simulation.seed_pool import has_passed
 from lab.verify.simulation.violation import Violation
 from protocol.names import QuorumMode, WitnessKind
 from protocol.windows.personalities import Personality
 from tests import mutants
 from tests.directed_scenarios import VM
+from tests.rigs.sim.invariants.stability import check_stability
+from tests.rigs.sim.seed_pool import has_passed
+from tests.rigs.sim.seeds.lasting_seeds import PROFILE, SETUPS, WATCH_S, random_config
 from tests.vote_scenarios import voting_lab
 
 ONE_CYCLE = range(len(SETUPS))

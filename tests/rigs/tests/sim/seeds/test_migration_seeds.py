@@ -1,4 +1,4 @@
-"""The output of `hvlab sim`, and message serialization in simulated labs."""
+"""The output of `make sim`, and message serialization in simulated labs."""
 
 import io
 from typing import Any, cast
@@ -6,13 +6,13 @@ from typing import Any, cast
 import pytest
 from rich.console import Console
 
-from lab.verify.selftest.seeds.migration_seeds import MigrationStats, coverage_table
-from lab.verify.selftest.seeds.random_faults import CODEC_EVERY, random_config
 from lab.verify.simulation.cluster import SimCluster, SimConfig
 from lab.verify.simulation.faults.catalog import FAULTS
 from protocol.errors import ProtocolError
 from protocol.messages import HelloRejected
 from protocol.names import Step
+from tests.rigs.sim.seeds.migration_seeds import MigrationStats, coverage_table
+from tests.rigs.sim.seeds.random_faults import CODEC_EVERY, random_config
 
 
 def test_the_table_of_coverage_fits_80_columns_with_whole_labels() -> None:

@@ -17,14 +17,8 @@ from coordinator.quorum.reconfigure import SetWeight
 from coordinator.storage.volumes.plans import RedirectVolume
 from coordinator.vms.create_request import CreateVm
 from coordinator.vms.power import PauseVm, ResumeVm
-from lab.verify.selftest.seeds.probes import PROBES
-from lab.verify.selftest.seeds.releases import FIRST_SEED
-from lab.verify.selftest.seeds.storage_seeds import StorageRun
 from lab.verify.simulation.cluster import SimCluster, SimConfig
 from lab.verify.simulation.faults.catalog import Cut, FaultyStore, Takeover, isolate
-from lab.verify.simulation.faults.storage import LosePath, PreemptKey, StallPath
-from lab.verify.simulation.invariants import liveness, quorum
-from lab.verify.simulation.invariants.stability import check_stability
 from lab.verify.simulation.net import NetworkNoise
 from lab.verify.simulation.operators import wave_vm
 from lab.verify.simulation.storage.san import PORTALS
@@ -33,6 +27,12 @@ from lab.verify.simulation.witness import witness_path
 from protocol.names import QuorumMode, Timing, Verify
 from protocol.windows.personalities import Personality
 from tests.administration_scenarios import ask
+from tests.rigs.sim.faults.storage import LosePath, PreemptKey, StallPath
+from tests.rigs.sim.invariants import liveness, quorum
+from tests.rigs.sim.invariants.stability import check_stability
+from tests.rigs.sim.seeds.probes import PROBES
+from tests.rigs.sim.seeds.releases import FIRST_SEED
+from tests.rigs.sim.seeds.storage_seeds import StorageRun
 from tests.support.lab.invariants_liveness import create, with_volume
 from tests.vote_scenarios import split
 

@@ -6,8 +6,8 @@ import pytest
 
 from coordinator.properties import PROPERTIES
 from coordinator.requests import Request
-from lab.verify.selftest.seeds.quorum_seeds import PROFILE
-from lab.verify.simulation.administrator import GENERATORS, QUORUM_PROPERTIES
+from tests.rigs.sim.administrator import GENERATORS, QUORUM_PROPERTIES
+from tests.rigs.sim.seeds.quorum_seeds import PROFILE
 
 NOT_DRAWN = {
     "FormCluster": "every seed begins with it",

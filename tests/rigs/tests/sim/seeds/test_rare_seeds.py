@@ -5,10 +5,10 @@ from contextlib import AbstractContextManager
 
 import pytest
 
-from lab.verify.selftest.seeds import rare_sequences
-from lab.verify.selftest.seeds.rare_seeds import PROFILE
-from lab.verify.selftest.seeds.rare_sequences import SEQUENCES, FaultSequence
 from tests import mutants
+from tests.rigs.sim.seeds import rare_sequences
+from tests.rigs.sim.seeds.rare_seeds import PROFILE
+from tests.rigs.sim.seeds.rare_sequences import SEQUENCES, FaultSequence
 
 SEEDS = range(2 * len(SEQUENCES))
 TRIES = 12

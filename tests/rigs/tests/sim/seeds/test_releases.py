@@ -3,12 +3,12 @@
 import pytest
 
 from coordinator.membership.stopping import StopNode
-from lab.verify.selftest.seeds.migration_seeds import MigrationRun
-from lab.verify.selftest.seeds.releases import FIRST_SEED, with_release
-from lab.verify.selftest.seeds.storage_seeds import StorageRun
 from lab.verify.simulation.cluster import SimCluster, SimConfig
 from protocol.names import QuorumMode
 from protocol.windows.personalities import Personality
+from tests.rigs.sim.seeds.migration_seeds import MigrationRun
+from tests.rigs.sim.seeds.releases import FIRST_SEED, with_release
+from tests.rigs.sim.seeds.storage_seeds import StorageRun
 
 
 def test_later_seeds_draw_every_personality_and_every_mix():

@@ -4,9 +4,9 @@ import io
 
 from rich.console import Console
 
-from lab.verify.selftest.seeds.runner import Profile, SeedRun, simulate
 from lab.verify.simulation.cluster import SimConfig
 from lab.verify.simulation.violation import Violation
+from tests.rigs.sim.seeds.runner import Profile, SeedRun, simulate
 
 
 class KillRun(SeedRun):
@@ -33,7 +33,7 @@ class UnhealedRun(KillRun):
 
 def summarize(new_run):
     text = io.StringIO()
-    profile = Profile("hvlab sim --kill", new_run, totals=lambda _: [])
+    profile = Profile("python -m tests.rigs.sim --kill", new_run, totals=lambda _: [])
     return simulate(profile, [7], processes=1, console=Console(file=text)), text.getvalue()
 
 
@@ -43,7 +43,7 @@ def test_cluster_that_does_not_recover_fails_with_a_replay_command():
     assert not passed
     assert "not recovered 30 s" in output
     assert "slowest recovery: 30 s" in output
-    assert "hvlab sim --kill --seed 7" in output
+    assert "python -m tests.rigs.sim --kill --seed 7" in output
 
 
 def test_safety_violation_is_reported_even_if_the_cluster_does_not_recover():

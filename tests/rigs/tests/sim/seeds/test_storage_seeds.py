@@ -4,11 +4,11 @@ import functools
 
 import pytest
 
-from lab.verify.selftest.seeds.probes import PROBES
-from lab.verify.selftest.seeds.storage_seeds import FIRST_SEED_WITH_WITNESS, PROFILE, StorageRun
-from lab.verify.simulation.faults.storage import DRAW_ORDER, STORAGE_FAULTS, FreezeInWrite
 from lab.verify.simulation.storage import san
 from san.logical_unit import LogicalUnit
+from tests.rigs.sim.faults.storage import DRAW_ORDER, STORAGE_FAULTS, FreezeInWrite
+from tests.rigs.sim.seeds.probes import PROBES
+from tests.rigs.sim.seeds.storage_seeds import FIRST_SEED_WITH_WITNESS, PROFILE, StorageRun
 
 SEEDS = range(100)  # `make sim` plays 5,000
 SEED_OF_THREE_NODES = 1
@@ -24,7 +24,7 @@ report_of = functools.cache(PROFILE.run_seed)
 def test_storage_seed_passes(seed):
     report = report_of(seed)
 
-    assert not report.failure, f"hvlab sim --storage --seed {seed}: {report.failure}"
+    assert not report.failure, f"python -m tests.rigs.sim --storage --seed {seed}: {report.failure}"
     assert report.is_conclusive, report
 
 

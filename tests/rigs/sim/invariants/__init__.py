@@ -1,0 +1,1 @@
+"""The checks of liveness, which need a run to settle first."""
