@@ -42,7 +42,7 @@ def received_bytes_per_s(output: str) -> float:
 
 def _start_server(program: str) -> tuple["subprocess.Popen[str]", int]:
     """Start a server on a port that was just free; iperf3 cannot report a kernel-chosen port."""
-    from lab.bench.tgtd import free_ports
+    from tests.support.tgtd import free_ports
 
     (port,) = free_ports(1)
     argv = [program, "-s", "-1", "-p", str(port), "--forceflush"]

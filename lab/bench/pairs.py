@@ -5,8 +5,8 @@ from typing import TypeVar
 
 from lab.bench.experiment.probe import resident
 from lab.bench.experiment.stats import Note, Spread, interleaved, ratios
-from lab.bench.migration.goals import Goal, GoalResult
 from lab.process.home import LabRecord
+from tests.rigs.bench.goals import Goal, GoalResult
 
 T = TypeVar("T")
 Figures = tuple[float, ...]

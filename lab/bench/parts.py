@@ -14,37 +14,29 @@ from lab.bench.benchmark import (
     goal_evidence,
     not_measured,
 )
-from lab.bench.cluster import (
-    failover,
-    heartbeats,
-    history,
-    idle_agents,
-    largest,
-    scale,
-    shared_link,
-    whatif,
-)
+from lab.bench.cluster import failover, shared_link, whatif
 from lab.bench.console import browser
 from lab.bench.console import measure as console
 from lab.bench.experiment.conditions import Unsupported
 from lab.bench.experiment.host_load import missing_processors
 from lab.bench.experiment.stats import Note
-from lab.bench.linux import measure as linux
 from lab.bench.migration import (
     codecs,
     curves,
     draining,
     emulated,
-    links,
     migrations,
     page_path,
     run_goals,
     sizes,
 )
 from lab.bench.storage import disk_links, guest_io, initiators, interference, redirected, vhds
-from lab.bench.tgtd import find_executable
 from lab.process.namespaces import missing_capabilities
 from lab.report.page import Table
+from tests.rigs.bench.cluster import heartbeats, history, idle_agents, largest, scale
+from tests.rigs.bench.links import slow_links as links
+from tests.rigs.bench.linux import measure as linux
+from tests.support.tgtd import find_executable
 
 
 @dataclass(frozen=True, slots=True)

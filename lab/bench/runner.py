@@ -27,7 +27,7 @@ from lab.bench.experiment.labs import OWN_LAB, LabChoice
 from lab.bench.experiment.machine_load import free_processors, is_busy
 from lab.bench.experiment.progress import estimate_run_s, rough_time, time_left_s
 from lab.bench.labels import label
-from lab.bench.migration import comparison_runner, comparisons, links, marking
+from lab.bench.migration import comparison_runner, comparisons, marking
 from lab.bench.migration.page_path import CHUNK_BYTES
 from lab.bench.migration.run_goals import NAMES
 from lab.bench.output import Output, unused_files
@@ -40,6 +40,7 @@ from protocol.errors import ClusterError
 from protocol.io.clock import boottime
 from protocol.io.os_errors import in_words
 from protocol.units import parse_size
+from tests.rigs.bench.links import slow_links as links
 
 FOR_USERS = ("guide", "failover", "drain", "storage", "interference", "policies")
 WIDTH = 150

@@ -21,13 +21,13 @@ from lab.bench.benchmark import (
     outcome,
     verdict_text,
 )
-from lab.bench.cluster import scale
 from lab.bench.experiment.stats import Note, Spread, format_number, interleaved
 from lab.common.errors import LabError
 from lab.process.home import Home
 from lab.report.page import Table
 from lab.verify.checker.evidence import Evidence
 from protocol.io.packages import child_environment
+from tests.rigs.bench.cluster import scale
 
 START_RATIO_MAX = 3.0
 COMMAND = "Get-ClusterNode"

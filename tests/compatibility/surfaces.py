@@ -40,7 +40,6 @@ from coordinator.migration.machine import State
 from lab.bench.experiment import design
 from lab.bench.experiment.conditions import Unsupported
 from lab.bench.experiment.testbed import NotAvailable
-from lab.bench.linux.clients import GuestLost
 from lab.commands.program import program
 from lab.commands.traces import BadTrace
 from lab.common.errors import (
@@ -69,6 +68,7 @@ from protocol.event_ids import EventId
 from protocol.messages import RoundRecord
 from protocol.migration_options import MigrationOptions
 from tests.compatibility.pins import HERE, leaves
+from tests.rigs.bench.linux.clients import GuestLost
 from tests.rigs.sim.faults.storage import STORAGE_FAULTS
 from tests.rigs.sim.matrix.cell_runner import CellResult, Verdict
 from tests.rigs.sim.matrix.cells import CELLS

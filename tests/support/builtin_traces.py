@@ -15,10 +15,10 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from lab.bench.linux.clients import KEYS, VALUE_BYTES, fill, wait_for_redis
 from protocol.guest_ports import SERVICES
 from protocol.traces.io.files import BUILTIN_FOLDER
 from tests.live.cli import Cli
+from tests.rigs.bench.linux.clients import KEYS, VALUE_BYTES, fill, wait_for_redis
 
 TOPOLOGY = """
 name: traces

@@ -20,15 +20,6 @@ from lab.bench.benchmark import (
     goal_evidence,
     outcome,
 )
-from lab.bench.cluster import heartbeats
-from lab.bench.cluster.heartbeats import (
-    DELAY_S,
-    PRODUCT,
-    THRESHOLD,
-    HeartbeatStats,
-    Load,
-    heartbeat_stats,
-)
 from lab.deploy.cluster import Cluster, running_cluster
 from lab.deploy.launch import Programs
 from lab.net.netns.fabric import NetnsFabric
@@ -37,6 +28,15 @@ from lab.report.page import Table
 from lab.topology.topology import Topology, find_topology
 from lab.verify.checker.evidence import Evidence
 from protocol.io.clock import boottime
+from tests.rigs.bench.cluster import heartbeats
+from tests.rigs.bench.cluster.heartbeats import (
+    DELAY_S,
+    PRODUCT,
+    THRESHOLD,
+    HeartbeatStats,
+    Load,
+    heartbeat_stats,
+)
 
 PAIRS = (("node1", "node2"), ("node3", "node4"))
 MIGRATIONS = 50

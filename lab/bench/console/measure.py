@@ -21,7 +21,6 @@ from lab.bench.benchmark import (
     PartResult,
     goal_evidence,
 )
-from lab.bench.cluster import scale
 from lab.bench.console.browser import Tab, chromium, console_tab
 from lab.bench.experiment.stats import Note, Spread, format_number, interleaved
 from lab.bench.experiment.testbed import (
@@ -37,6 +36,7 @@ from lab.process.home import Home
 from lab.report.page import Table
 from lab.verify.checker.evidence import Evidence
 from protocol.units import exact_size, plural
+from tests.rigs.bench.cluster import scale
 
 if TYPE_CHECKING:
     from playwright.async_api import Browser

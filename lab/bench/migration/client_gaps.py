@@ -13,13 +13,13 @@ from pathlib import Path
 
 from lab.bench.experiment.stats import Spread, percentile
 from lab.bench.experiment.testbed import MIGRATION_TIMEOUT_S, NODES, blackout_s
-from lab.bench.migration.goals import Goal, GoalResult
 from lab.deploy.cluster import Cluster, make_topology, running_cluster
 from lab.net.clients.clients import Client, close, open_tcp_clients, run_load
 from lab.net.netns.fabric import NetnsFabric
 from lab.process.home import Home
 from lab.process.namespaces import run_in_namespace
 from lab.topology.topology import Topology
+from tests.rigs.bench.goals import Goal, GoalResult
 
 VM, MEMORY, SWITCH = "bench", "64MiB", "external"
 WARM_UP_S = 0.5

@@ -13,13 +13,13 @@ from agent.memory.io.guest_memory import VmMemory
 from agent.vm.io.fill import fill_memory
 from lab.bench.experiment.case import Case
 from lab.bench.experiment.design import Experiment
+from lab.bench.experiment.qemu.driver import measure_migration
+from lab.bench.experiment.qemu.guests import Qemu
+from lab.bench.experiment.qemu.qmp import QemuConfig, QemuLoad
 from lab.bench.experiment.stats import Note, Spread, interleaved, ratios
 from lab.bench.experiment.testbed import Measurement, Testbed
 from lab.bench.iperf import iperf_bytes_per_s
 from lab.bench.migration import comparisons
-from lab.bench.qemu.driver import measure_migration
-from lab.bench.qemu.guests import Qemu
-from lab.bench.qemu.qmp import QemuConfig, QemuLoad
 from lab.common.errors import LabError
 from protocol.names import Fill
 from protocol.workload import parse_workload

@@ -10,11 +10,11 @@ from lab.bench.experiment.case import Case
 from lab.bench.experiment.stats import Note, Spread, interleaved, percentile, ratios
 from lab.bench.experiment.testbed import Measurement, Testbed, two_nodes
 from lab.bench.migration.comparisons import LIGHT, resized
-from lab.bench.migration.goals import MEMORY_OVERHEAD, Goal, GoalResult
 from lab.common.errors import LabError
 from lab.deploy.launch import Programs
 from protocol.io.clock import boottime
 from protocol.units import exact_size
+from tests.rigs.bench.goals import MEMORY_OVERHEAD, Goal, GoalResult
 
 LARGE_TIMES = 8
 KEEP_FREE_BYTES = 2 << 30

@@ -13,13 +13,13 @@ from lab.bench.iperf import iperf_bytes_per_s
 from lab.bench.migration import client_gaps, comparison_runner, growth, page_path, tracking
 from lab.bench.migration.comparison_runner import ComparisonResult, run_comparison
 from lab.bench.migration.comparisons import comparison
-from lab.bench.migration.goals import Goal, GoalResult, evidence_of
 from lab.bench.migration.verdicts import EVALUATORS, CaseIndex
 from lab.bench.report import comparison_section
 from lab.common.errors import LabError
 from lab.report.page import Section, Table
 from protocol.io.clock import boottime
 from protocol.io.os_errors import in_words
+from tests.rigs.bench.goals import Goal, GoalResult, evidence_of
 
 Note = Callable[[str], None]
 HEADINGS = ("goal", "limit", "measured", "samples", "verdict", "notes")

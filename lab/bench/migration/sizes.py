@@ -14,7 +14,6 @@ from lab.bench import release
 from lab.bench.benchmark import Options, PartResult
 from lab.bench.experiment.stats import Note
 from lab.bench.experiment.testbed import blackout_s, migrate, total_s
-from lab.bench.migration.goals import Goal, GoalResult, evidence_of
 from lab.bench.migration.run_goals import GoalReport
 from lab.bench.pairs import Figures, agent_memory_mib, interleave_pair, ratio_rows
 from lab.common.errors import LabError
@@ -24,6 +23,7 @@ from lab.process.home import Home, LabRecord
 from lab.process.procfs import descendants
 from protocol.io.packages import ROOT
 from protocol.units import exact_size
+from tests.rigs.bench.goals import Goal, GoalResult, evidence_of
 
 RELEASES = ("c04dfc88", "16d3948d", "f40a36fa")
 MIB, GIB = 1 << 20, 1 << 30

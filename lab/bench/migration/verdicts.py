@@ -9,8 +9,8 @@ from typing import Literal
 from lab.bench.experiment.stats import Spread, spread_text
 from lab.bench.experiment.testbed import Measurement
 from lab.bench.migration.comparison_runner import CaseResult, ComparisonResult
-from lab.bench.migration.goals import MEMORY_OVERHEAD, Goal, GoalResult
 from protocol.names import PAGE_BYTES
+from tests.rigs.bench.goals import MEMORY_OVERHEAD, Goal, GoalResult
 
 Figure = Callable[[Measurement], float | None]
 TOTAL, GAP, WIRE = attrgetter("total_s"), attrgetter("gap_s"), attrgetter("wire_bytes")

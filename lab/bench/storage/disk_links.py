@@ -14,7 +14,6 @@ import uvloop
 from lab.bench import release
 from lab.bench.benchmark import Options, PartResult
 from lab.bench.experiment.testbed import blackout_s, migrate
-from lab.bench.migration.goals import Goal, GoalResult, evidence_of
 from lab.bench.migration.run_goals import GoalReport
 from lab.bench.pairs import Figures, agent_memory_mib, interleave_pair, ratio_rows
 from lab.bench.storage import guest_io
@@ -27,6 +26,7 @@ from lab.topology.topology import builtin
 from protocol.api.vms import Vm
 from protocol.io.clock import boottime
 from protocol.io.packages import ROOT
+from tests.rigs.bench.goals import Goal, GoalResult, evidence_of
 
 RELEASE = "0ae2bef6"
 MIB = 1 << 20

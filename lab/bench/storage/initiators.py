@@ -26,10 +26,10 @@ from agent.storage.iscsi.io.targets import Account, IscsiLuns, Settings
 from agent.storage.vhd.io.chain import Chain
 from lab.bench.experiment.stats import Note, spread_text
 from lab.bench.labels import label
-from lab.bench.tgtd import TARGET, tgtd
 from lab.process.interrupts import shielding_children
 from lab.report.page import Table
 from protocol.io.packages import child_environment
+from tests.support.tgtd import TARGET, tgtd
 
 LUN_BYTES = 256 << 20
 MIB = 1 << 20

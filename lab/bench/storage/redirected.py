@@ -34,7 +34,6 @@ from agent.storage.vhd.io.chain import Chain
 from lab.bench.experiment.stats import Note
 from lab.bench.storage import initiators
 from lab.bench.storage.initiators import READS, RUN_S, WRITES, PairedResult, throughput
-from lab.bench.tgtd import TARGET
 from lab.deploy.tokens import ensure_cluster_secret
 from lab.process.interrupts import shielding_children
 from protocol.auth.io.authenticator import NO_SECRET, Authenticator
@@ -43,6 +42,7 @@ from protocol.disks import DiskId, RegistrationKey, VolumeMode, key_prefix
 from protocol.io import timeouts
 from protocol.io.packages import child_environment
 from protocol.names import ClusterId, Epoch, Incarnation, VmName, VolumeName
+from tests.support.tgtd import TARGET
 
 CLUSTER, EPOCH, VOLUME = ClusterId("bench"), Epoch(1), VolumeName("Volume1")
 OWNER, CLIENT = Incarnation("owner-1"), Incarnation("client-1")

@@ -1,6 +1,6 @@
 """Display labels change what is printed, not the names in JSON."""
 
-from lab.bench.migration.goals import Goal, GoalResult
+from tests.rigs.bench.goals import Goal, GoalResult
 
 
 def test_goal_is_printed_with_its_label_and_keeps_its_json_name():

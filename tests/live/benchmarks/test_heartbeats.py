@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from lab.bench.cluster.heartbeats import CONTROL, Load, measure_heartbeats
+from tests.rigs.bench.cluster.heartbeats import CONTROL, Load, measure_heartbeats
 
 SHORT = Load(5.0, (512 << 20,), share=0.99)
 

@@ -3,12 +3,12 @@
 import asyncio
 import json
 
-from lab.bench.cluster import history
 from lab.common.polling import until
 from lab.deploy.launch import Programs
 from protocol.io.log_rotation import old_log
 from tests.live.cli import Cli
 from tests.live.cluster import live_cluster
+from tests.rigs.bench.cluster import history
 
 OLD_RECORDS = 1100
 

@@ -1,7 +1,7 @@
 """The comparison of idle agents with a bare heartbeat loop."""
 
-from lab.bench.cluster.idle_agents import measure_idle_agents
-from lab.bench.cluster.scale import Size
+from tests.rigs.bench.cluster.idle_agents import measure_idle_agents
+from tests.rigs.bench.cluster.scale import Size
 
 
 async def test_both_sides_are_measured_in_every_round(tmp_path):

@@ -2,8 +2,8 @@
 
 import json
 
-from lab.bench.cluster.largest import measure_largest
-from lab.bench.cluster.scale import Size
+from tests.rigs.bench.cluster.largest import measure_largest
+from tests.rigs.bench.cluster.scale import Size
 
 
 async def test_every_row_is_measured(tmp_path):

@@ -8,9 +8,9 @@ import pytest
 
 from agent.memory.io.guest_memory import VmMemory
 from agent.vm.io.fill import fill_memory
-from lab.bench.qemu.driver import measure_migration
-from lab.bench.qemu.guests import Qemu
-from lab.bench.qemu.qmp import MULTIFD, PLAIN, QemuConfig, QemuLoad
+from lab.bench.experiment.qemu.driver import measure_migration
+from lab.bench.experiment.qemu.guests import Qemu
+from lab.bench.experiment.qemu.qmp import MULTIFD, PLAIN, QemuConfig, QemuLoad
 from lab.common.errors import LabError
 from protocol.names import Fill
 

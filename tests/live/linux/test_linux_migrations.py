@@ -14,10 +14,10 @@ import pytest
 from agent.memory.io.compare_tracker import COMPARE
 from agent.memory.io.dirty_tracker import KERNEL
 from agent.vm.qemu.io.probe import TRACKER_VARIABLE
-from lab.bench.linux.clients import GapProbe, fill, redis_load, wait_for_redis
 from protocol.guest_ports import SERVICES
 from tests.live.cli import Cli
 from tests.live.qemu_lab import VM, WITHIN_S, WRITER, LinuxLab, end_process
+from tests.rigs.bench.linux.clients import GapProbe, fill, redis_load, wait_for_redis
 from tests.support.needs import needs_kernel_tracking, needs_linux_guest, needs_program
 
 pytestmark = [pytest.mark.live, needs_linux_guest, needs_program("redis-benchmark", "redis-tools")]

@@ -18,9 +18,16 @@ from typing import Any
 
 from agent.memory.io.guest_memory import VmMemory
 from agent.memory.io.mapping import HUGE_BYTES
+from lab.bench.experiment.qemu.guests import CONGESTION, Qemu
+from lab.bench.experiment.qemu.qmp import (
+    HeartbeatLog,
+    QemuConfig,
+    QemuLoad,
+    argv,
+    check_guest,
+    gap_s,
+)
 from lab.bench.experiment.testbed import Measurement, NotAvailable
-from lab.bench.qemu.guests import CONGESTION, Qemu
-from lab.bench.qemu.qmp import HeartbeatLog, QemuConfig, QemuLoad, argv, check_guest, gap_s
 from lab.common.errors import LabError
 from lab.common.polling import Poll
 from lab.deploy.worker_probe import cpu_s

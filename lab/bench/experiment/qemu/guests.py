@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Self
 
 from agent.migration.stream.io.connection import CONGESTION_CONTROL
-from lab.bench.qemu.qmp import QemuConfig, QemuLoad, read_version
+from lab.bench.experiment.qemu.qmp import QemuConfig, QemuLoad, read_version
 from lab.common.errors import LabError
 from linux_image.io.cache import find_image
 from linux_image.recipe import ImageError

@@ -14,10 +14,10 @@ from pathlib import Path
 
 from agent.storage.iscsi.io.device import IscsiLun
 from agent.storage.iscsi.io.targets import IscsiLuns
-from lab.bench.tgtd import TARGET, tgtd
 from protocol.disks import RegistrationKey
 from protocol.iscsi.chap import Credentials
 from tests.support.needs import skip_without
+from tests.support.tgtd import TARGET, tgtd
 
 SECRET = Credentials("node", b"twelve bytes and more")
 DISK_BYTES = 64 << 20

@@ -15,11 +15,11 @@ from agent.storage.iscsi.io.targets import Account
 from agent.storage.iscsi.login import Identity
 from agent.validation.io.disk_tests import SESSION_TIMEOUTS, DiskTester
 from coordinator.validation.disk_tests import Phase, round_results, rounds
-from lab.bench.tgtd import TARGET
 from protocol.disks import NO_EPOCH, NO_KEY, DiskContent, DiskId
 from protocol.messages.validations import DiskInventory, DiskTest, DiskTestOp, DiskTestOutcome
 from protocol.names import NodeName
 from tests.agent.storage.io.iscsi_targets import DISK_BYTES, own
+from tests.support.tgtd import TARGET
 
 NODES = tuple(map(NodeName, ("node1", "node2", "node3")))
 

@@ -19,7 +19,6 @@ from agent.storage.iscsi.io.targets import Account
 from agent.witness.db_copy_record import DatabaseCopy
 from agent.witness.io.lun import WitnessDisks, WitnessLun
 from agent.witness.lun_layout import COPIES_OFFSET_BYTES
-from lab.bench.tgtd import TARGET
 from protocol.disks import WITNESS_BYTES_MIN, DiskId
 from protocol.errors import NotReady, PeerUnreachable
 from protocol.names import Incarnation
@@ -27,6 +26,7 @@ from tests.agent.storage.io.iscsi_targets import Relay
 from tests.agent.witness import copy_port, witness_port
 from tests.agent.witness.copy_port import CopyPortContract, copy_of
 from tests.agent.witness.witness_port import WitnessPortContract, record
+from tests.support.tgtd import TARGET
 
 LUNS = 40
 SIZE_BYTES = WITNESS_BYTES_MIN

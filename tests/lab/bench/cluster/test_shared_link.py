@@ -2,8 +2,8 @@ from dataclasses import replace
 
 import pytest
 
-from lab.bench.cluster.heartbeats import HeartbeatStats, Load
 from lab.bench.cluster.shared_link import WITH, WITHOUT, SharedLinkResult, topology
+from tests.rigs.bench.cluster.heartbeats import HeartbeatStats, Load
 
 
 def beats(longest_s: float, *downs: str) -> HeartbeatStats:

@@ -45,7 +45,7 @@ FILL_TIMEOUT_S = MIGRATION_TIMEOUT_S = 300.0
 
 IN_THREADS = "pages in threads"
 PRODUCT = (sys.executable, "-m", "agent")
-CONTROL = (sys.executable, "-m", "lab.bench.cluster.control_agent")
+CONTROL = (sys.executable, "-m", "tests.rigs.bench.cluster.control_agent")
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,12 +11,12 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any
 
-from lab.bench.cluster import bare_heartbeats
-from lab.bench.cluster.scale import DELAY_S, Size, create_idle_vms, large_cluster
 from lab.bench.experiment.stats import Spread, ratios
 from lab.common.errors import LabError
 from lab.process.procfs import descendants
 from protocol.io.clock import boottime
+from tests.rigs.bench.cluster import bare_heartbeats
+from tests.rigs.bench.cluster.scale import DELAY_S, Size, create_idle_vms, large_cluster
 
 RATIO_MAX = 2.0
 BARE_PORT = 3344

@@ -9,13 +9,6 @@ from pathlib import Path
 from typing import Any
 
 from lab.bench.benchmark import goal_evidence, outcome, verdict_text
-from lab.bench.cluster.scale import (
-    Size,
-    create_idle_vms,
-    create_vms,
-    large_cluster,
-    vm_name,
-)
 from lab.bench.experiment.stats import Note, Spread, ratios
 from lab.common.polling import until
 from lab.deploy.cluster import Cluster
@@ -25,6 +18,13 @@ from lab.process.procfs import descendants
 from lab.verify.checker.evidence import Evidence
 from protocol.event_ids import EventId
 from protocol.io.clock import boottime
+from tests.rigs.bench.cluster.scale import (
+    Size,
+    create_idle_vms,
+    create_vms,
+    large_cluster,
+    vm_name,
+)
 
 FULL = Size(real=64, synthetic=0, vms=8000, networks=3, seconds=600.0, slices=5)
 """The limits of Windows Server 2012. `slices` is the number of rounds."""

@@ -11,7 +11,6 @@ from pathlib import Path
 from typing import Any
 
 from cli.io.client import Client
-from lab.bench.cluster.synthetic import SyntheticNode, run_synthetic_agents
 from lab.bench.experiment.stats import spread_text
 from lab.common.polling import until
 from lab.deploy.cluster import ANY_PORT, Cluster
@@ -28,6 +27,7 @@ from protocol.event_ids import EventId
 from protocol.io.clock import boottime
 from protocol.names import NetworkName, NodeName
 from protocol.units import plural
+from tests.rigs.bench.cluster.synthetic import SyntheticNode, run_synthetic_agents
 
 DELAY_S, THRESHOLD = 1.0, 5
 """The Windows defaults for SameSubnetDelay and SameSubnetThreshold."""

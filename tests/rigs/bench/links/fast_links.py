@@ -12,7 +12,6 @@ from statistics import median
 import uvloop
 
 from lab.bench.benchmark import Options, PartResult, goal_evidence, not_measured, verdict_text
-from lab.bench.cluster.heartbeats import PRODUCT, read_gaps
 from lab.bench.experiment.case import Case
 from lab.bench.experiment.links import client_path
 from lab.bench.experiment.stats import interleaved, spread_text
@@ -30,6 +29,7 @@ from protocol.api.attempts import Attempt
 from protocol.io.clock import boottime
 from protocol.names import Step
 from protocol.units import exact_bit_rate, exact_size
+from tests.rigs.bench.cluster.heartbeats import PRODUCT, read_gaps
 
 MEMORY_BYTES = 1 << 30
 RATES = {"fast2600": 325_000_000, "fast5000": 625_000_000, "fast10000": 1_250_000_000}

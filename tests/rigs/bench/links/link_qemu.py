@@ -6,11 +6,11 @@ from dataclasses import replace
 from agent.memory.io.guest_memory import VmMemory
 from agent.vm.io.fill import fill_memory
 from lab.bench.experiment.case import Case
+from lab.bench.experiment.qemu.driver import NodePair, measure_migration
+from lab.bench.experiment.qemu.guests import Qemu
+from lab.bench.experiment.qemu.qmp import QemuLoad
 from lab.bench.experiment.testbed import NODES, Measurement, NotAvailable, Testbed
 from lab.bench.migration.comparison_runner import SEED, qemu_config
-from lab.bench.qemu.driver import NodePair, measure_migration
-from lab.bench.qemu.guests import Qemu
-from lab.bench.qemu.qmp import QemuLoad
 from protocol.names import Fill
 from protocol.workload import parse_workload
 

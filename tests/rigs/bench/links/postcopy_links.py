@@ -12,11 +12,11 @@ from lab.bench.experiment.case import Case
 from lab.bench.experiment.stats import interleaved, spread_text
 from lab.bench.experiment.testbed import Measurement, Testbed, two_nodes, with_link
 from lab.bench.experiment.theory import PAYLOAD_SHARE
-from lab.bench.migration.link_qemu import NETWORK, measure_qemu
 from lab.common.errors import LabError
 from lab.net.fabric.layout import Fabric
 from lab.report.page import Table
 from lab.verify.checker.evidence import Evidence
+from tests.rigs.bench.links.link_qemu import NETWORK, measure_qemu
 
 POLICY = "post-copy:rounds=0"
 LINK_BYTES_PER_S = 125_000_000

@@ -27,14 +27,14 @@ from lab.bench.experiment.testbed import (
     with_link,
 )
 from lab.bench.experiment.theory import PAYLOAD_SHARE
-from lab.bench.migration import fast_links, postcopy_links
-from lab.bench.migration.link_qemu import NETWORK, measure_qemu
 from lab.common.errors import LabError
 from lab.deploy.cluster import ANY_PORT
 from lab.net.fabric.layout import Fabric
 from lab.net.netns.fabric import NetnsFabric
 from lab.report.page import Table
 from lab.verify.checker.evidence import Evidence
+from tests.rigs.bench.links import fast_links, postcopy_links
+from tests.rigs.bench.links.link_qemu import NETWORK, measure_qemu
 
 DOWNTIME_MS = 50
 FABRICS: dict[str, Fabric] = {"loopback": ANY_PORT, "netns": NetnsFabric()}

@@ -8,10 +8,10 @@ from lab.bench.experiment.testbed import (
     blackout_s,
     time_to_resume_s,
 )
-from lab.bench.linux.clients import Endpoint, GuestLost, wait_for_redis
-from lab.bench.linux.results import FORECASTS, Migrated, Variant
 from lab.deploy.cluster import Cluster
 from protocol.guest_ports import SERVICES
+from tests.rigs.bench.linux.clients import Endpoint, GuestLost, wait_for_redis
+from tests.rigs.bench.linux.results import FORECASTS, Migrated, Variant
 
 
 class LabGuest:

@@ -15,8 +15,18 @@ from agent.memory.io.compare_tracker import COMPARE
 from agent.memory.io.dirty_tracker import KERNEL, MAP, probe_kernel
 from agent.vm.qemu.io.probe import TRACKER_VARIABLE, find_qemu, probe_linux
 from lab.bench.benchmark import Options, PartResult
+from lab.bench.experiment.qemu.qmp import read_version
 from lab.bench.experiment.testbed import HEADROOM_BYTES, NODES
-from lab.bench.linux.clients import (
+from lab.deploy.cluster import make_topology, running_cluster
+from lab.deploy.launch import Programs
+from lab.process.home import Home
+from linux_image.io.cache import require_image
+from linux_image.recipe import ImageError
+from protocol.io.clock import boottime
+from protocol.units import exact_size, plural
+from protocol.workload import LINUX_IMAGE_BYTES_MIN
+from tests.rigs.bench.goals import evidence_of
+from tests.rigs.bench.linux.clients import (
     GapProbe,
     GuestLost,
     fill,
@@ -24,9 +34,9 @@ from lab.bench.linux.clients import (
     redis_load,
     switching_processes,
 )
-from lab.bench.linux.lab_guest import LabGuest
-from lab.bench.linux.qemu_guest import QemuGuest
-from lab.bench.linux.results import (
+from tests.rigs.bench.linux.lab_guest import LabGuest
+from tests.rigs.bench.linux.qemu_guest import QemuGuest
+from tests.rigs.bench.linux.results import (
     LARGE,
     LOADS,
     OURS,
@@ -36,16 +46,6 @@ from lab.bench.linux.results import (
     Sample,
     Variant,
 )
-from lab.bench.migration.goals import evidence_of
-from lab.bench.qemu.qmp import read_version
-from lab.deploy.cluster import make_topology, running_cluster
-from lab.deploy.launch import Programs
-from lab.process.home import Home
-from linux_image.io.cache import require_image
-from linux_image.recipe import ImageError
-from protocol.io.clock import boottime
-from protocol.units import exact_size, plural
-from protocol.workload import LINUX_IMAGE_BYTES_MIN
 
 ROUNDS_MAX = 15
 SMALL_BYTES_MAX, LARGE_BYTES = 256 << 20, 2 << 30

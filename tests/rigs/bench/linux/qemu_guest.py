@@ -17,12 +17,10 @@ from typing import Any
 from agent.vm.qemu.command_line import Descriptors, qemu_arguments
 from agent.vm.qemu.io.nic import adapter_arguments
 from agent.vm.qemu.io.probe import list_machine_types
+from lab.bench.experiment.qemu.driver import OWN_NETWORK
+from lab.bench.experiment.qemu.guests import can_use_own_network
+from lab.bench.experiment.qemu.qmp import QemuConfig
 from lab.bench.experiment.testbed import MIGRATION_TIMEOUT_S
-from lab.bench.linux.clients import GuestLost, wait_for_redis
-from lab.bench.linux.results import Migrated
-from lab.bench.qemu.driver import OWN_NETWORK
-from lab.bench.qemu.guests import can_use_own_network
-from lab.bench.qemu.qmp import QemuConfig
 from lab.common.polling import until
 from lab.net.vmswitch import dhcp
 from lab.net.vmswitch.io.gateway import Gateway
@@ -33,6 +31,8 @@ from protocol.io.kernel import die_with_parent
 from protocol.names import PAGE_BYTES, Fill, LinuxGuest, VmSpec
 from protocol.vm_switch import GUEST_SUBNET, guest_address, mac_address
 from protocol.workload import LINUX_WORKLOAD
+from tests.rigs.bench.linux.clients import GuestLost, wait_for_redis
+from tests.rigs.bench.linux.results import Migrated
 
 _FRAME_BYTES_MAX = 65536
 _TCP_SOURCE_PORT, _TCP_HEADERS_BYTES = slice(34, 36), 60

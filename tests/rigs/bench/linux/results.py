@@ -4,10 +4,10 @@ from collections.abc import Callable, Sequence
 from dataclasses import asdict, dataclass, field
 from typing import Any, Literal
 
+from lab.bench.experiment.qemu.qmp import DEFAULTS, MULTIFD, QemuConfig
 from lab.bench.experiment.stats import Spread
-from lab.bench.migration.goals import Goal, GoalResult
-from lab.bench.qemu.qmp import DEFAULTS, MULTIFD, QemuConfig
 from lab.report.page import Table
+from tests.rigs.bench.goals import Goal, GoalResult
 
 IDLE, REDIS = LOADS = ("idle", "redis")
 

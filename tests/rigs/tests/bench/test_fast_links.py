@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from lab.bench.migration import fast_links
-from lab.bench.migration.fast_links import FabricResult, RateSample, SharedSample
+from tests.rigs.bench.links import fast_links
+from tests.rigs.bench.links.fast_links import FabricResult, RateSample, SharedSample
 
 
 def outcomes(result):

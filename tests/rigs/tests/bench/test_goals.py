@@ -8,9 +8,9 @@ from lab.bench.experiment.flush_latency import measure_flush_s
 from lab.bench.experiment.testbed import Measurement
 from lab.bench.migration.comparison_runner import CaseResult, ComparisonResult
 from lab.bench.migration.comparisons import TIMED_GOALS, comparison
-from lab.bench.migration.goals import Goal, GoalResult
 from lab.bench.migration.run_goals import HEADINGS, NAMES, STANDALONE
 from lab.bench.migration.verdicts import EVALUATORS, CaseIndex
+from tests.rigs.bench.goals import Goal, GoalResult
 
 COMPARISONS = [comparison(f"goals/{name}") for name in (*TIMED_GOALS, "verify")]
 TOTAL, BLACKOUT, _, _, COMPRESSED_TEXT, COMPRESSED_RANDOM, DELTAS, FORECASTS, VERIFIED = COMPARISONS

@@ -3,8 +3,8 @@ from pathlib import Path
 
 import pytest
 
-from lab.bench.cluster.heartbeats import HeartbeatStats, Load, as_table, read_gaps
 from lab.common.errors import LabError
+from tests.rigs.bench.cluster.heartbeats import HeartbeatStats, Load, as_table, read_gaps
 
 BEATS = HeartbeatStats(Load(60.0, (1 << 30,)), 60.0, 9, 9 << 30, 4000, 0.25, 0.30, 0.9, (), 0)
 

@@ -2,7 +2,7 @@
 
 import json
 
-from lab.bench.cluster.history import HistoryResult, Samples, as_table
+from tests.rigs.bench.cluster.history import HistoryResult, Samples, as_table
 
 
 def samples(records, migration_s, start_s):

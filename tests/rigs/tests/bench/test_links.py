@@ -6,10 +6,10 @@ from dataclasses import replace
 import pytest
 
 from lab.bench.experiment.testbed import Measurement
-from lab.bench.migration import links
 from lab.bench.migration.comparisons import NAMES, TIMED_GOALS, comparison
-from lab.bench.migration.links import Link, LinkResult
 from protocol.workload import parse_workload
+from tests.rigs.bench.links import slow_links as links
+from tests.rigs.bench.links.slow_links import Link, LinkResult
 
 LINK = Link("netns", 100, 0)
 RUN = Measurement(

@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from lab.bench.linux.clients import longest_gap_s
-from lab.bench.linux.results import (
+from tests.rigs.bench.linux.clients import longest_gap_s
+from tests.rigs.bench.linux.results import (
     ENGINE,
     IDLE,
     OURS,

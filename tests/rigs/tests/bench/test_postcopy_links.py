@@ -5,8 +5,8 @@ from dataclasses import replace
 import pytest
 
 from lab.bench.experiment.testbed import Measurement
-from lab.bench.migration import postcopy_links
-from lab.bench.migration.postcopy_links import Variant, VariantResult
+from tests.rigs.bench.links import postcopy_links
+from tests.rigs.bench.links.postcopy_links import Variant, VariantResult
 
 LONG = Variant("netns", 25, with_qemu=True)
 

@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from lab.bench.cluster.scale import FULL, IdleResult, Size, table_rows, topology
+from tests.rigs.bench.cluster.scale import FULL, IdleResult, Size, table_rows, topology
 
 REST = IdleResult(FULL, (0.1, 0.2, 0.15), (0.02, 0.03), 1000, (), 0, 100 << 20)
 

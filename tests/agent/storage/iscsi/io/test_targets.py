@@ -13,7 +13,6 @@ from agent.storage.iscsi.io.connection import Portal, connect
 from agent.storage.iscsi.io.targets import Account, IscsiLuns, Settings
 from agent.storage.iscsi.login import Identity
 from agent.storage.iscsi.session_states import SessionTimeouts
-from lab.bench.tgtd import TARGET
 from protocol.disks import RegistrationKey
 from protocol.iscsi.chap import Credentials
 from protocol.iscsi.negotiation import Preferences
@@ -31,6 +30,7 @@ from tests.agent.storage.io.iscsi_targets import (
     until,
 )
 from tests.support.needs import needs_program
+from tests.support.tgtd import TARGET
 
 Begun = Callable[..., AbstractAsyncContextManager[list[IscsiLuns]]]
 

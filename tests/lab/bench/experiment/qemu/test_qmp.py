@@ -1,8 +1,6 @@
 import pytest
 
-from lab.bench.migration.comparison_runner import qemu_config
-from lab.bench.migration.comparisons import comparison
-from lab.bench.qemu.qmp import (
+from lab.bench.experiment.qemu.qmp import (
     LOST,
     MULTIFD,
     PLAIN,
@@ -13,6 +11,8 @@ from lab.bench.qemu.qmp import (
     gap_s,
     read_version,
 )
+from lab.bench.migration.comparison_runner import qemu_config
+from lab.bench.migration.comparisons import comparison
 
 MULTIFD_ZSTD, POST_COPY = map(qemu_config, comparison("qemu").cases[-2:])
 TIGHT = qemu_config(comparison("goals/blackout").cases[2])

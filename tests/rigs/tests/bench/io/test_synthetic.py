@@ -3,7 +3,6 @@
 import asyncio
 from collections.abc import AsyncIterator
 
-from lab.bench.cluster.synthetic import SyntheticNode, run_synthetic_agents
 from protocol.io.link import Link, serve_links
 from protocol.messages import (
     Hello,
@@ -33,6 +32,7 @@ from protocol.names import (
     VoteConfig,
     Workload,
 )
+from tests.rigs.bench.cluster.synthetic import SyntheticNode, run_synthetic_agents
 
 NET, CLUSTER, TERM = NetworkName("net1"), ClusterId("c"), Term(1)
 NODES = (NodeName("synthetic01"), NodeName("synthetic02"))
