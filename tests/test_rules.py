@@ -33,8 +33,6 @@ MAY_IMPORT_WINDOWS_SIDE = (
     "cli/commands/powershell.py",
     "cli/io/runner.py",
     "cli/session.py",
-    "lab/bench/cluster/whatif.py",
-    "lab/bench/shell.py",
     "lab/commands/inventory.py",
     "lab/commands/verify/rehearse.py",
     "lab/commands/verify/whatif.py",
@@ -74,7 +72,7 @@ PYTEST_PLUGIN = (
     "hvlab/_plugin/verdicts.py",
     "hvlab/_plugin/hook_wrapper.py",
 )
-MAY_IMPORT_EXTRAS = ("tests", "lab/bench", *PYTEST_PLUGIN)
+MAY_IMPORT_EXTRAS = ("tests", "lab/bench/experiment/qemu", *PYTEST_PLUGIN)
 # Debian's Python has these, but builds for an old C library, such as conda-forge's, do not.
 BUILD_DEPENDENT_NAME = re.compile(
     r"os\.(memfd_create|MFD_\w+|pidfd_open|P_PIDFD|RWF_\w+|copy_file_range)"
@@ -97,8 +95,6 @@ PROSE_WORDS = {"adds", "and", "cannot", "exited", "has", "lists", "reads", "runs
 # Their values are constants, numbers, or several words that are quoted already.
 MAY_FORMAT_COMMANDS = {
     "cli/commands/vm/drives.py",
-    "lab/bench/cluster/whatif.py",
-    "lab/bench/console/measure.py",
     "lab/bench/experiment/arranging.py",
     "lab/commands/demo/linux.py",
     "lab/console_host/lab_faults.py",
@@ -292,7 +288,6 @@ def declared_modules(*extras: str) -> set[str]:
 def undeclared_imports(module: Module) -> Iterator[str]:
     """Users get what pyproject.toml declares, and not the lock file."""
     has_extras = any(module.path.is_relative_to(path) for path in MAY_IMPORT_EXTRAS)
-    has_extras &= not module.path.is_relative_to("lab/bench/experiment")
     declared = declared_modules("dev", "bench") if has_extras else declared_modules()
     known = {*declared, *sys.stdlib_module_names, *MAY_IMPORT, "tests", "_typeshed", "atheris"}
     for name in sorted({name.partition(".")[0] for name in imports(module)} - known):

@@ -26,7 +26,7 @@ class Case:
     link_bytes_per_s: int = 0
     estimate_first: bool = False
     qemu: str = ""
-    """The guest that QEMU migrates instead, `minimal` or `linux`. Only `hvlab bench` runs it."""
+    """The guest that QEMU migrates instead, `minimal` or `linux`."""
 
     levels: Mapping[str, Any] = field(default_factory=dict)
     """The values of the experiment's factors, as typed."""

@@ -88,6 +88,9 @@ def with_links(topology: Topology, settings: ClusterSettings) -> Topology:
 
 def default_results(cases: Sequence[Case]) -> list[str]:
     """Return the results to plot. The first is the main one, which every case has."""
+    if any(case.qemu for case in cases):
+        # hvlab's copy time omits the gaps between rounds, which would favour it against QEMU.
+        return ["transfer_s", "blackout_s", "wire_bytes"]
     first, *others = map(_results_of, cases)
     shared = [result for result in first if all(result in other for other in others)]
     return shared or ["outage_s", "total_s"]

@@ -24,6 +24,7 @@ from lab.bench.experiment import cluster_design, cluster_settings
 from lab.bench.experiment.case import Case
 from lab.bench.experiment.cluster_settings import ClusterSettings, is_cluster_setting
 from lab.bench.experiment.conditions import PARSERS, Conditions
+from lab.bench.experiment.qemu import settings as qemu_settings
 from lab.bench.experiment.runs import RESULTS
 from lab.bench.experiment.testbed import VM, two_nodes
 from lab.common.errors import TopologyError
@@ -77,6 +78,7 @@ COLUMNS = (
     *("disk_bytes_per_s", "disk_latency_s", "disk_stall_s", "unobserved"),
     *("operation_outcome", "restarts", "fallback", "no_effect", "dirty_tracker"),
     *("response_p50_s", "response_p99_s", "requests", "guest_bytes_per_s", "stopped_at_limit"),
+    "transfer_s",
 )
 _CHOICES = ("fill", "compress", "marking", "verify", "qemu")
 _COUNTS_AND_FLAGS = ("streams", "level", "kept", "checksum", "encrypt", "stripe")
@@ -150,6 +152,10 @@ class Experiment:
         """
         return {key: key == self.main_result or not self.has_default_plots for key in self.plotted}
 
+    @property
+    def has_qemu(self) -> bool:
+        return any(case.qemu for case in self.cases)
+
     def with_rate_limits(self) -> "Experiment":
         """Return a built-in experiment as it was until 0.4.0: with a rate limit for each link."""
         cases = [
@@ -188,6 +194,7 @@ def settings_of(case: Case) -> dict[str, Any]:
         "verify": case.verify,
         "link": exact_bit_rate(case.link_bytes_per_s) if case.link_bytes_per_s else "off",
         **case.options,
+        **({"qemu": case.qemu} if case.qemu else {}),
         **case.conditions.stated(),
         **(case.cluster.stated() if case.cluster else {}),
     }
@@ -374,6 +381,8 @@ def _expand(
             case = _with_cluster_settings(case, given)
             givens.append(given)
         _check_guest(case, given, topology, check_trace)
+        if case.qemu:
+            _refuse_first(qemu_settings.find_unsupported(case), given)
         with _at(given["policy"][1]):
             registry.find(case.policy)
         if cases.setdefault(case.name, case) is not case:
@@ -611,8 +620,10 @@ def _case(given: Mapping[str, tuple[Any, KeyPath]], file: _File, folder: Path) -
     name = _case_name(given, levels)
     policy, verify = options.pop("policy"), options.pop("verify", "off")
     entry = "" if named or "name" in levels else str(values.get("name", ""))
-    if qemu := values.get("qemu", ""):
-        _require(qemu, ("minimal", "linux"), "QEMU guest", given["qemu"][1])
+    qemu = ""
+    if values.get("qemu", "off") not in ("off", "false"):  # YAML reads `off` as false
+        qemu = values["qemu"]
+        _require(qemu, ("off", *qemu_settings.GUESTS), "QEMU guest", given["qemu"][1])
     return Case(
         name=name,
         memory_bytes=vm.memory,

@@ -13,6 +13,7 @@ from pathlib import Path
 from lab.bench.experiment.design import Experiment, settings_of
 from lab.bench.experiment.labs import OWN_LAB, LabChoice
 from lab.bench.experiment.machine_features import machine_features
+from lab.bench.experiment.qemu.guests import installed_version
 from lab.bench.experiment.runs import Run
 from lab.bench.experiment.saved import JOURNAL, changed_facts, facts_of
 from lab.common.errors import TopologyError
@@ -43,6 +44,8 @@ def start_entry(experiment: Experiment, *, predict: bool, lab: LabChoice) -> Run
         "results_to_judge": experiment.results_to_judge(),
         "settings": {case.name: settings_of(case) for case in experiment.cases},
     }
+    if experiment.has_qemu and (qemu := installed_version()):
+        start["versions"] = {**installed_versions(), "QEMU": qemu}
     if experiment.former_names:
         start["former_names"] = experiment.former_names
     if experiment.topology:

@@ -155,6 +155,7 @@ async def _measure_migration(testbed: Testbed, case: Case, links: dict[str, Netw
         "restarts": 0,  # or the move would have raised
         **{name: getattr(run, name) for name in ("reason", *times, "wire_bytes", "verified")},
         "total_s": run.whole_s,
+        "transfer_s": run.total_s,
         "cpu_s": run.cpu_s if testbed.is_own else None,
         "rounds": len(run.rounds),
         "pages": sum(row["pages"] - row["kept_pages"] for row in run.rounds),

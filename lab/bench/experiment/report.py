@@ -34,6 +34,7 @@ from protocol.units import exact_bit_rate, exact_size, format_rate, plural
 
 IN_BRIEF_TABLE = ("copy_s", "prepare_s", "blackout_s", "lost_work_s", "total_s", "wire_bytes")
 IN_TABLE = (*IN_BRIEF_TABLE, "pages", "rounds", "competing_share")
+IN_QEMU_TABLE = ("transfer_s", "blackout_s", "gap_s", "wire_bytes", "cpu_s")
 IN_CLUSTER_TABLE = (
     *("total_s", "copy_s", "outage_s", "detection_s", "recovery_s", "blackout_s"),
     *("response_p50_s", "response_p99_s", "client_wait_s", "dropped_connections"),
@@ -118,6 +119,8 @@ def gaps(experiment: Experiment, runs: Sequence[Run]) -> list[str]:
 
 def brief_results(experiment: Experiment) -> Sequence[str]:
     """Return the results for a terminal's table."""
+    if experiment.has_qemu:
+        return IN_QEMU_TABLE
     if experiment.cases[0].cluster is None:
         return IN_BRIEF_TABLE
     wanted = [*experiment.plotted, "client_wait_s", "outage_s"]
@@ -127,7 +130,9 @@ def brief_results(experiment: Experiment) -> Sequence[str]:
 def summary(experiment: Experiment, runs: Sequence[Run], results: Sequence[str] = ()) -> Table:
     """Return one row per case and outcome, with those of `results` that some run has."""
     main = headline_result(experiment, runs)
-    if not results:
+    if not results and experiment.has_qemu:
+        results = IN_QEMU_TABLE
+    elif not results:
         is_cluster = experiment.cases[0].cluster
         results = (*experiment.plotted, *IN_CLUSTER_TABLE) if is_cluster else IN_TABLE
     shown = {key: RESULTS[key] for key in results if values(runs, key)}

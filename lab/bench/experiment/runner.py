@@ -29,6 +29,7 @@ from lab.bench.experiment.identity import (
 from lab.bench.experiment.labs import OWN_LAB, LabChoice, Labs, lab_topology, scratch_folder
 from lab.bench.experiment.placement import PropertyUnavailable
 from lab.bench.experiment.progress import LAB_START_S, estimate_run_s, rough_time, time_left_s
+from lab.bench.experiment.qemu.cases import run_qemu_case
 from lab.bench.experiment.results import write_results
 from lab.bench.experiment.running_lab import read_settings, require_same_settings
 from lab.bench.experiment.runs import RESULTS, Run, describe_outcome, setback
@@ -128,8 +129,13 @@ def run_experiment(
 
 def check_can_run(experiment: Experiment, lab: LabChoice, *, predict: bool = False) -> None:
     """Raise TopologyError for what is known to be impossible before a lab starts."""
-    if any(case.qemu for case in experiment.cases):
-        raise TopologyError(f"{experiment.name} has cases for QEMU, which only hvlab bench runs")
+    if experiment.has_qemu and predict:
+        raise TopologyError("QEMU's migrations have no forecast: omit --predict")
+    if experiment.has_qemu and (lab.api or lab.fabric == COMPOSE):
+        raise TopologyError(
+            "QEMU migrates on this machine, and is compared only with a new lab here: use "
+            "--fabric loopback or netns, without --name and --api"
+        )
     if lab.api and experiment.topology:
         raise TopologyError(
             f"the experiment {experiment.name} has a topology, and so needs a lab of its own: omit "
@@ -263,6 +269,10 @@ async def _run_all(
                 record(
                     {"case": case.name, "repeat": repeat, "outcome": "skipped", "reason": reason}
                 )
+                continue
+            if case.qemu:
+                run = await run_qemu_case(case, scratch / "qemu")
+                record({"case": case.name, "repeat": repeat, **run})
                 continue
             testbed = await labs.testbed_for(case, predict=predict)
             run = await _run(testbed, case, experiment.warmup, predict)

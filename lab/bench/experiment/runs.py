@@ -41,6 +41,7 @@ class Result:
 RESULTS = {
     "copy_s": Result("copy", "copy time", "s"),
     "total_s": Result("total", "total time", "s"),
+    "transfer_s": Result("transfer", "transfer time", "s"),
     "prepare_s": Result("preparation", "preparation time", "s"),
     "blackout_s": Result("blackout", "blackout", "ms", 1e3),
     "lost_work_s": Result("lost work", "guest's lost work", "ms", 1e3),

@@ -258,6 +258,7 @@ def _add_comparison(saved: Saved, name: str, data: Mapping[str, Any], is_busy: b
             # Here `total_s` leaves out the preparation, and `rounds` is a list.
             renamed = {
                 "total_s": run["whole_s"],
+                "transfer_s": run["total_s"],
                 "each_round": run["rounds"],
                 "rounds": len(run["rounds"]) or None,
             }

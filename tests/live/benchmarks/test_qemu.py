@@ -8,6 +8,7 @@ import pytest
 
 from agent.memory.io.guest_memory import VmMemory
 from agent.vm.io.fill import fill_memory
+from hvlab import run_experiment
 from lab.bench.experiment.qemu.driver import measure_migration
 from lab.bench.experiment.qemu.guests import Qemu
 from lab.bench.experiment.qemu.qmp import MULTIFD, PLAIN, QemuConfig, QemuLoad
@@ -63,5 +64,35 @@ async def test_missing_linux_kernel_error_says_how_to_install_it(
 ) -> None:
     monkeypatch.setenv("HVLAB_QEMU_LINUX", str(tmp_path / "no-kernel"))
 
-    with pytest.raises(LabError, match="`make bench-setup` installs"):
+    with pytest.raises(LabError, match="hvlab image build"):
         Qemu.locate(tmp_path).boot(PLAIN_LINUX, BUSY)
+
+
+@pytest.mark.slow
+def test_experiment_compares_hvlab_with_qemu(qemu, tmp_path):
+    file = tmp_path / "e.yaml"
+    file.write_text(
+        "repeats: 1\n"
+        "warmup: 0\n"
+        "fixed: {memory: 32MiB, rate: 50MB/s, workload: 'uniform:rate=2MB/s,set=4MiB'}\n"
+        "factors: {qemu: [off, minimal]}\n"
+    )
+
+    result = run_experiment(file, tmp_path / "out")
+
+    ours, theirs = result["migrations"]
+    assert theirs["outcome"] == "completed", theirs["reason"]
+    assert "QEMU" in result["starts"][0]["versions"]
+    assert ours["transfer_s"] > 0.3  # the rate limits both
+    assert theirs["transfer_s"] > 0.3
+
+
+def test_case_for_qemu_is_skipped_without_it(tmp_path, monkeypatch):
+    monkeypatch.setenv("HVLAB_QEMU", "no-such-qemu")
+    file = tmp_path / "e.yaml"
+    file.write_text("repeats: 1\nfixed: {memory: 32MiB, qemu: minimal}\n")
+
+    (run,) = run_experiment(file, tmp_path / "out")["migrations"]
+
+    assert run["outcome"] == "skipped"
+    assert "qemu-system-x86" in run["reason"]

@@ -1,1 +1,1 @@
-"""QEMU as a migration baseline. Start reading at `driver`; the C files are its guests."""
+"""QEMU's own migration, as a case of an experiment. Start at `cases.py`."""

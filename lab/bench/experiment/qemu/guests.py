@@ -39,7 +39,7 @@ class Qemu:
     @classmethod
     def locate(cls, folder: Path) -> Self:
         """Locate QEMU and build the guests. Raise LabError that names any missing dependency."""
-        program = shutil.which(os.environ.get("HVLAB_QEMU", PROGRAM))
+        program = _find_program()
         if program is None or shutil.which("gcc") is None:
             missing = "gcc" if program else PROGRAM
             raise LabError(f"{missing} is not installed: install Debian's {PACKAGES}.")
@@ -49,7 +49,6 @@ class Qemu:
             raise LabError(
                 "The Python package qemu.qmp is not installed: install hvlab[bench]."
             ) from None
-        output = subprocess.run([program, "--version"], capture_output=True, text=True, check=True)
         folder.mkdir(parents=True, exist_ok=True)
         here = Path(__file__).parent
         _compile(
@@ -58,7 +57,7 @@ class Qemu:
         linux = _find_kernel()
         return cls(
             program,
-            read_version(output.stdout),
+            _version_of(program),
             folder,
             can_use_own_network(),
             linux if linux and _build_initrd(here / "qemu_init.c", folder) else None,
@@ -73,7 +72,7 @@ class Qemu:
             return "-kernel", str(self.folder / "qemu_guest"), "-append", f"guest {load.guest_args}"
         if self.linux is None:
             missing = "QEMU's Linux guest needs cpio and the kernel of `hvlab image build`"
-            raise LabError(f"{missing}: `make bench-setup` installs both.")
+            raise LabError(f"{missing}: install the first, and build the second.")
         args = f"quiet console=null -- {load.guest_args}"
         return "-kernel", str(self.linux), "-initrd", str(self.folder / "initrd"), "-append", args
 
@@ -87,6 +86,22 @@ class Qemu:
     @property
     def name(self) -> str:
         return f"QEMU {'.'.join(map(str, self.version))} (TCG)"
+
+
+def installed_version() -> str | None:
+    program = _find_program()
+    return program and ".".join(map(str, _version_of(program)))
+
+
+def _find_program() -> str | None:
+    return shutil.which(os.environ.get("HVLAB_QEMU", PROGRAM))
+
+
+def _version_of(program: str) -> tuple[int, int]:
+    done = subprocess.run([program, "--version"], capture_output=True, text=True, check=False)
+    if done.returncode:
+        raise LabError(f"{program} --version failed: {done.stderr.strip()[:200]}")
+    return read_version(done.stdout)
 
 
 def can_use_own_network() -> bool:

@@ -72,8 +72,12 @@ class QemuLoad:
         """The guest's arguments: see `qemu_load.h`."""
         if self.is_uniform:
             return f"0 {self.set_bytes // PAGE_BYTES} {self.rate_bytes_per_s // PAGE_BYTES}"
-        per_tick = round(self.rate_bytes_per_s / TICKS_PER_S / PAGE_BYTES)
-        return f"{per_tick} {self.set_bytes // PAGE_BYTES}"
+        return f"{self.pages_per_tick} {self.set_bytes // PAGE_BYTES}"
+
+    @property
+    def pages_per_tick(self) -> int:
+        """The rate of a guest that writes in order, which is a whole number of pages."""
+        return round(self.rate_bytes_per_s / TICKS_PER_S / PAGE_BYTES)
 
     @property
     def sweep_s(self) -> float:

@@ -3,16 +3,12 @@
 import contextlib
 from dataclasses import replace
 
-from agent.memory.io.guest_memory import VmMemory
-from agent.vm.io.fill import fill_memory
 from lab.bench.experiment.case import Case
+from lab.bench.experiment.qemu.cases import guest_memory
 from lab.bench.experiment.qemu.driver import NodePair, measure_migration
 from lab.bench.experiment.qemu.guests import Qemu
-from lab.bench.experiment.qemu.qmp import QemuLoad
+from lab.bench.experiment.qemu.settings import qemu_config, qemu_load
 from lab.bench.experiment.testbed import NODES, Measurement, NotAvailable, Testbed
-from lab.bench.migration.comparison_runner import SEED, qemu_config
-from protocol.names import Fill
-from protocol.workload import parse_workload
 
 NETWORK = "migration"
 
@@ -27,11 +23,9 @@ async def measure_qemu(
     source, target = (cluster.lab.node(name) for name in NODES)
     address = (await cluster.api.node(target.name))["addresses"][NETWORK]
     nodes = NodePair(source.process, target.process, address)
-    guest = parse_workload(case.workload)
-    load = QemuLoad(guest.rate_bytes_per_s, guest.set_bytes, is_uniform=True)
-    with contextlib.closing(VmMemory.create("bench-content", case.memory_bytes)) as content:
-        for _ in fill_memory(content, Fill.RANDOM, SEED):
-            pass
+    case = replace(case, qemu="minimal")
+    load = qemu_load(case)
+    with guest_memory(case) as content:
         config = replace(qemu_config(case), post_copy_after=post_copy_after)
         with contextlib.suppress(NotAvailable):  # QEMU 7 sometimes loses its guest
             return await measure_migration(qemu, config, load, content, folder, nodes)
