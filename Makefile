@@ -225,9 +225,9 @@ trace-accuracy: $(INSTALLED) ## compare the bytes that migrations of a Redis gue
 
 ##@ Benchmarks
 
-bench: $(INSTALLED) ## benchmark migration, failover, storage and idle load; write build/bench.html
+bench: $(INSTALLED) ## run all benchmarks, or those that ARGS names; write build/bench.html
 	@mkdir -p build
-	@$(VENV)/bin/hvlab bench --html build/bench.html --json-file build/bench.json
+	@$(VENV)/bin/python -m tests.rigs.bench --html build/bench.html --json-file build/bench.json $(ARGS)
 
 # Before version 8, QEMU loses pages under TCG, so prefer Debian's backports if apt has them.
 bench-setup: $(INSTALLED) ## install QEMU and the tools that build its guests, for comparison benchmarks

@@ -1,4 +1,4 @@
-"""The parts of a completed migration's time, as `migrate`, `bench` and `experiment` report them."""
+"""The parts of a completed migration's time, as `migrate` and `experiment` report them."""
 
 from typing import TYPE_CHECKING
 

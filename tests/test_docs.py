@@ -229,7 +229,7 @@ def test_checker_page_names_every_checked_invariant() -> None:
 # ---- Commands in the text
 
 # Only the changelog may name these.
-REMOVED_COMMANDS = ("sim ", "chaos --storage ")
+REMOVED_COMMANDS = ("sim ", "chaos --storage ", "bench --list-all ", "bench links ", "bench goals ")
 
 
 def shell_lines(path: Path) -> Iterator[str]:

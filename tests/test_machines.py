@@ -64,9 +64,9 @@ def test_doctor_names_the_cost_and_remedy_of_a_missing_program(tmp_path):
     assert done.returncode == 0, done.stderr
     checks = {check["name"]: check for check in json.loads(done.stdout)["checks"]}
     assert checks["openssl"]["available"]
-    assert not checks["fio"]["available"]
-    assert "disk baseline" in checks["fio"]["cost"]
-    assert "package fio" in checks["fio"]["remedy"]
+    assert not checks["gcc"]["available"]
+    assert "QEMU" in checks["gcc"]["cost"]
+    assert "package gcc" in checks["gcc"]["remedy"]
     assert not checks["Linux guests"]["available"]
     assert checks["Linux guests"]["remedy"]
 

@@ -11,6 +11,8 @@ from lab.report.page import Section, Table
 from lab.verify.checker.evidence import Evidence, overall_verdict
 from lab.verify.checker.finding import Verdict
 
+DEFAULT_ROUNDS = 10
+
 
 @dataclass(frozen=True, slots=True)
 class Options:
@@ -20,9 +22,6 @@ class Options:
     """A temporary folder for this benchmark alone."""
 
     note: Note
-    goals: Sequence[str] = ()
-    """If not empty, the benchmarks `goals` and `links` measure only these."""
-
     has_chosen_rounds: bool = False
     lab: LabChoice = OWN_LAB
     save: "Callable[[PartResult, float], None]" = lambda result, share: None
@@ -53,6 +52,27 @@ class PartResult:
             name: outcome(*(each for each in self.evidence if each.subject == name))
             for name in names
         }
+
+
+@dataclass(frozen=True, slots=True)
+class Benchmark:
+    run: Callable[[Options], PartResult]
+    about: str
+    minutes: int
+    """A rough time with the default options, on two processors."""
+
+    needs: str = ""
+    usual_rounds: int = DEFAULT_ROUNDS
+    rounds_max: int | None = None
+    experiment: str = ""
+    """The built-in experiment that is the whole benchmark. Its file sets the memory."""
+
+    missing_requirement: Callable[[], str | None] = lambda: None
+
+    def estimate_s(self, rounds: int | None = None) -> float:
+        rounds = rounds or self.usual_rounds
+        most = self.rounds_max or max(rounds, self.usual_rounds)
+        return 60 * self.minutes * min(rounds, most) / min(self.usual_rounds, most)
 
 
 def goal_evidence(

@@ -14,7 +14,6 @@ from cli.errors import UsageError
 from lab.bench.benchmark import PartResult
 from lab.bench.experiment.identity import installed_versions
 from lab.bench.experiment.machine_features import machine_features
-from lab.bench.migration import comparisons
 from lab.bench.page import as_html
 from lab.common.errors import LabError
 from lab.report.page import Machine
@@ -81,7 +80,7 @@ class Output:
             },
         }
         for name, result in self.results.items():
-            data[name if name in comparisons.NAMES else name.replace("-", "_")] = result.data
+            data[name.replace("-", "_")] = result.data
         return data
 
     def save(self, *, is_final: bool) -> None:

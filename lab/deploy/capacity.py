@@ -15,7 +15,7 @@ from lab.net.relay.plan import relayed_networks
 from lab.topology.topology import Topology
 
 AGENT_CPU_S = 110e-6
-"""Processor time of both agents for a heartbeat, including answers; see `hvlab bench scale`."""
+"""Processor time of both agents for a heartbeat, including answers; see the benchmark `scale`."""
 
 RELAY_CPU_S = 60e-6
 """The same for the relay, which has one thread."""

@@ -46,15 +46,13 @@ PROGRAMS = (
     (
         "qemu-system-x86_64",
         "qemu-system-x86",
-        "VMs cannot run Linux, and hvlab bench cannot compare with QEMU",
+        "VMs cannot run Linux, and experiments cannot compare with QEMU",
     ),
     ("ssh", "openssh-client", "hvlab vm ssh does not work"),
     ("debugfs", "e2fsprogs", "VMs cannot run container images"),
-    ("gcc", "gcc", "hvlab bench cannot build QEMU's guests"),
-    ("cpio", "cpio", "hvlab bench cannot build QEMU's Linux guest"),
-    ("iperf3", "iperf3", "hvlab bench has no network baseline"),
-    ("fio", "fio", "hvlab bench has no disk baseline"),
-    ("tgtd", "tgt", "the iSCSI initiator is not tested or measured against another target"),
+    ("gcc", "gcc", "experiments cannot build QEMU's guests"),
+    ("cpio", "cpio", "experiments cannot build QEMU's Linux guest"),
+    ("tgtd", "tgt", "the iSCSI initiator is not tested against another target"),
     ("iscsi-test-cu", "libiscsi-bin", "the SAN's conformance tests are skipped"),
     ("curl", "curl", "a test with third-party clients is skipped"),
     ("redis-cli", "redis-tools", "a test with third-party clients is skipped"),
@@ -318,7 +316,7 @@ def check_machine() -> list[Check]:
         Check(
             "hvlab[bench]",
             None if has_extra else "not installed",
-            "hvlab bench cannot control QEMU",
+            "experiments cannot control QEMU",
             "run make setup, or install hvlab with the extra bench",
         ),
     ]

@@ -656,14 +656,6 @@ class Home:
             self.make_private_dir(self._failed)
             shutil.move(logs, saved)
 
-    def rescue_logs(self, message: str) -> str:
-        """Save the failed logs that another process left in this home, and correct its message."""
-        own = self.root / "failed"
-        if own != self._failed:
-            for logs in list(own.glob("*")):
-                self.save_logs(logs.name, logs)
-        return message.replace(str(own), str(self._failed))
-
     def make_private_dir(self, folder: Path) -> None:
         """Create a folder that only this user can read. Raises LabError on failure."""
         try:

@@ -1,4 +1,4 @@
-"""Lay out a chart of lines, points and bars, and render it as inline SVG."""
+"""Lay out a chart of lines and points, and render it as inline SVG."""
 
 import math
 from collections.abc import Sequence
@@ -35,9 +35,6 @@ class Series:
     ranges: Sequence[tuple[float, float, float]] = ()
     """Vertical error bars, as x, lowest y and highest y."""
 
-    bars: Sequence[tuple[float, float, float]] = ()
-    """Horizontal bars, as y, first x and last x."""
-
     bands: Sequence[tuple[float, float]] = ()
     """Shaded parts of the x axis, as first and last x."""
 
@@ -47,7 +44,6 @@ class Series:
             *self.line,
             *(point for line in self.dashed_lines for point in line),
             *((x, y) for x, *ends in self.ranges for y in ends),
-            *((x, y) for y, *ends in self.bars for x in ends),
         ]
 
 
@@ -75,7 +71,7 @@ def draw(series: Sequence[Series], x_axis: Axis, y_axis: Axis) -> str:
     legend = [drawn for drawn in series if drawn.name]
     left = 3 * MARGIN + _width(list(y_scale.ticks.values()))
     right = WIDTH - 4 * MARGIN - _width([drawn.name for drawn in legend])
-    bottom = MARGIN + (2 * LINE_HEIGHT * len(y_axis.names) or PLOT_HEIGHT)
+    bottom = MARGIN + PLOT_HEIGHT
     names_width = _width(x_axis.names)
     is_slanted = names_width * len(x_axis.names) > right - left
     label_y = bottom + 2 * LINE_HEIGHT + 4

@@ -68,7 +68,6 @@ from protocol.event_ids import EventId
 from protocol.messages import RoundRecord
 from protocol.migration_options import MigrationOptions
 from tests.compatibility.pins import HERE, leaves
-from tests.rigs.bench.linux.clients import GuestLost
 from tests.rigs.sim.faults.storage import STORAGE_FAULTS
 from tests.rigs.sim.matrix.cell_runner import CellResult, Verdict
 from tests.rigs.sim.matrix.cells import CELLS
@@ -101,7 +100,6 @@ CLI_ERRORS = (
     VmFailed,
     GroupFailed,
     MovedElsewhere,
-    GuestLost,
     LabExists,
     TopologyChanged,
     OperationFailed,

@@ -368,7 +368,7 @@ Initiate a live migration:
       - tests/test_scenarios.py::test_scenario_matches_its_expected_log_and_expectations[a-migration-waits-for-a-busy-node]
   - claim: The duration depends on how much memory the VM uses.
     tests:
-      - tests/lab/bench/migration/test_emulated.py::test_theoretical_time_of_idle_guest_is_memory_over_link_rate
+      - tests/lab/bench/experiment/test_theory.py::test_theoretical_time_of_idle_guest_is_memory_over_link_rate
       - tests/agent/forecast/test_prediction.py::test_zero_pages_and_compression_reduce_predicted_time
       - tests/agent/migration/io/test_used_pages.py::test_only_the_memory_in_use_is_sent_and_allocated
   - claim: A session imports the module first if it has not done so.

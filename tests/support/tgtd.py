@@ -4,13 +4,13 @@ import os
 import shutil
 import socket
 import subprocess
-import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
 from protocol.iscsi.chap import Credentials
+from tests.support.polling import attempts
 
 TARGET = "iqn.2026-01.test:disks"
 TRIES = 20
@@ -76,12 +76,12 @@ def _start(folder: Path, portals: int) -> Tgtd:
 
 def _is_listening(tgtd: Tgtd) -> bool:
     """Return whether tgtd lists all its portals. It only logs a failed bind."""
-    end = time.monotonic() + READY_S
-    while time.monotonic() < end and tgtd.process.poll() is None:
+    for _ in attempts(READY_S):
+        if tgtd.process.poll() is not None:
+            break
         with suppress(RuntimeError):
             shown = tgtd.tgtadm("--op", "show", "--mode", "portal")
             return all(f":{port}," in shown for port in tgtd.ports)
-        time.sleep(POLL_INTERVAL_S)
     return False
 
 

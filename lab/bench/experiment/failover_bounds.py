@@ -44,23 +44,6 @@ class Case:
         needed = (each * self.nodes + self.has_witness) // 2 + 1
         return self.dies is Victim.HOLDER and each * (self.nodes - 1) < needed
 
-    def __str__(self) -> str:
-        return f"{self.mode.value}, {self.nodes} nodes: {self.dies.value}"
-
-
-MODES = (
-    (QuorumMode.NODE_MAJORITY, 3),
-    (QuorumMode.NODE_AND_DISK, 2),
-    (QuorumMode.NODE_AND_SHARE, 4),
-    (QuorumMode.DISK_ONLY, 2),
-)
-
-
-def cases(mode: QuorumMode, nodes: int) -> tuple[Case, ...]:
-    if mode is QuorumMode.NODE_MAJORITY:
-        return (Case(mode, nodes, Victim.ANY),)
-    return (Case(mode, nodes, Victim.OTHER), Case(mode, nodes, Victim.HOLDER))
-
 
 def bound_terms(case: Case, timing: Timing) -> dict[str, float]:
     """Return the terms of the bound, from the node's death until its VMs are ordered to start."""

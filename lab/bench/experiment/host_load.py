@@ -42,7 +42,7 @@ def loaded_nodes(lab: LabRecord, programs_by_node: Mapping[str, int]) -> Iterato
             pid = lab.node(node).pid
             undo.callback(pin, pid, os.sched_getaffinity(pid))
             pin(pid, {processor})
-            undo.enter_context(busy_loops(processor, programs, own_sessions=True))
+            undo.enter_context(busy_loops(processor, programs))
         yield
 
 
@@ -55,17 +55,17 @@ def pin(pid: int, processors: Collection[int]) -> None:
 
 
 @contextlib.contextmanager
-def busy_loops(processor: int, programs: int, *, own_sessions: bool = False) -> Iterator[None]:
+def busy_loops(processor: int, programs: int) -> Iterator[None]:
     """Run `programs` busy loops on `processor`.
 
-    Linux may divide a processor among sessions first. Loops of one session then count as one.
+    Linux may divide a processor among sessions first. So each loop has its own.
     """
     argv = [sys.executable, "-IS", "-c", BUSY_LOOP.format(parent=os.getpid())]
     started = []
     try:
         for _ in range(programs):
             with shielding_children():
-                program = subprocess.Popen(argv, start_new_session=own_sessions)
+                program = subprocess.Popen(argv, start_new_session=True)
                 started.append(program)
             os.sched_setaffinity(program.pid, {processor})
         yield

@@ -12,7 +12,6 @@ from lab.bench.experiment.actions import STORAGE_MOVE
 from lab.bench.experiment.case import Case
 from lab.bench.experiment.effects import missed_write_rate, unused_options
 from lab.bench.experiment.filled_disks import import_filled_disks
-from lab.bench.experiment.flush_latency import measure_flush_s
 from lab.bench.experiment.probe import Probe
 from lab.common.errors import LabError, NotEmulated
 from lab.common.polling import until
@@ -25,7 +24,7 @@ from lab.topology.topology import Topology
 from protocol import migration_times
 from protocol.api.attempts import Attempt, Predicted, Round
 from protocol.event_ids import EventId
-from protocol.names import PAGE_BYTES, Step
+from protocol.names import Step
 from protocol.timestamps import steady_at
 from protocol.units import exact_size
 
@@ -61,7 +60,7 @@ class Measurement:
 
     `total_s` runs from when the target's memory is populated until the guest runs there with all
     its pages; `prepare_s` precedes it and `clean_s` follows it. `gap_s` is the pause that the
-    guest's heartbeats show. `flush_s` is the latency of a commit-sized disk flush just afterwards.
+    guest's heartbeats show.
     `stolen_share` is the share of CPU steal time during the migration. `observed_gap_s` is the gap
     by the observer's clock alone. Reports call `total_s` the transfer time, and `whole_s` the
     total. `copy_s` and `lost_work_s` are those of `protocol.migration_times`.
@@ -75,13 +74,10 @@ class Measurement:
     prepare_s: float | None = None
     clean_s: float = 0.0
     gap_s: float | None = None
-    parts: dict[str, float] = field(default_factory=dict)
     rounds: list[Round] = field(default_factory=list)
     predicted: Predicted | None = None
-    over_bytes: dict[str, int] = field(default_factory=dict)
     verified: bool | None = None
     reason: str = ""
-    flush_s: float = 0.0
     stolen_share: float = 0.0
     observed_gap_s: float | None = None
     copy_s: float = 0.0
@@ -96,22 +92,6 @@ class Measurement:
         covers.
         """
         return self.total_s + (self.prepare_s or 0.0) + self.clean_s
-
-    @property
-    def max_overhead_mib(self) -> float:
-        """The larger of the two agents' memory overheads, excluding the VM's memory."""
-        return max(self.over_bytes.values()) / (1 << 20)
-
-    @property
-    def cpu_s_per_gib(self) -> float:
-        return self.cpu_s * (1 << 30) / self.memory_bytes
-
-    @property
-    def goodput_bytes_per_s(self) -> float:
-        """The goodput of round 0."""
-        if not self.rounds or not self.rounds[0]["seconds"]:
-            return self.memory_bytes / self.total_s
-        return float(self.rounds[0]["pages"] * PAGE_BYTES / self.rounds[0]["seconds"])
 
 
 async def migrate(
@@ -313,7 +293,7 @@ class Testbed:
     async def measure(self, case: Case) -> Measurement:
         """Run and measure one migration. Raises NotAvailable if it fails or is refused."""
         try:
-            cluster = await self.prepare(case)
+            await self.prepare(case)
             if case.options.get("kept"):
                 await self.move(case)  # leaves an image on the next target
             record, run = await self.move(case)
@@ -323,7 +303,6 @@ class Testbed:
             raise NotAvailable(str(error)) from error
         return replace(
             run,
-            flush_s=measure_flush_s(cluster.lab.state_dir),
             dirty_tracker=tracker,
             no_effect=unused_options(case, [record])
             | missed_write_rate(case, run.guest_bytes_per_s, [record]),
@@ -372,8 +351,6 @@ class Testbed:
             observed_gap_s=probe.observed_gap_s if self.is_own else None,
             guest_bytes_per_s=probe.guest_bytes_per_s if self.is_own else None,
             stolen_share=cpu_times().stolen_since(before),
-            parts=record["blackout"],
-            over_bytes=dict(probe.over_bytes) if self.is_own else {},
             wire_bytes=record["wire_bytes"],
             rounds=record["rounds"],
             predicted=record["predicted"],

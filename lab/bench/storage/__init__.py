@@ -1,3 +1,1 @@
-"""Storage benchmarks: iSCSI (`initiators`), redirected I/O (`redirected`) and guest I/O in a
-running lab (`guest_io`).
-"""
+"""Benchmarks of a guest's disk: its throughput and pauses, and a migration beside it."""

@@ -15,7 +15,6 @@ import uvloop
 from lab.bench.benchmark import Options, PartResult
 from lab.bench.experiment.stats import interleaved, ratios, spread_text
 from lab.bench.experiment.testbed import blackout_s, migrate, total_s, with_link
-from lab.bench.migration.comparisons import GBIT_BYTES_PER_S, LIGHT, fitted
 from lab.bench.storage.guest_io import (
     ENTRY_BYTES,
     FAST,
@@ -38,7 +37,8 @@ MOVED = "moved"
 VM_SHARE = 4
 VM_BYTES_MIN = 16 << 20
 ALONE_S = 2.0
-RATES = {"no limit": 0, "1 Gbit/s": GBIT_BYTES_PER_S}
+RATES = {"no limit": 0, "1 Gbit/s": 125_000_000}
+WORKING_SET_BYTES_MAX = 64 << 20
 
 
 @dataclass(slots=True)
@@ -86,7 +86,8 @@ async def _round(cluster: Cluster, vm_bytes: int, samples: InterferenceSamples) 
     await cluster.api.put("/migration-networks", {"order": ["csv"], "exclude": []})
     owner = await volume_owner(cluster)
     writer = next(node for node in NODES if node != owner)
-    await cluster.create(MOVED, str(vm_bytes), owner, fitted(LIGHT, vm_bytes))
+    set_bytes = min(WORKING_SET_BYTES_MAX, vm_bytes // 2)
+    await cluster.create(MOVED, str(vm_bytes), owner, f"uniform:rate=20MB/s,set={set_bytes}")
     record = await _migrate(cluster, writer)
     samples.total_alone_s.append(total_s(record))
     samples.blackout_alone_s.append(blackout_s(record))

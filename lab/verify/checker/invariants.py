@@ -232,7 +232,7 @@ INVARIANTS = (
         "After all faults have healed, each VM is only on its owner's node",
         recovery.check_no_stray_copies,
     ),
-    Invariant("L7", "Blackouts stay within their targets", not_checkable("see hvlab bench goals")),
+    Invariant("L7", "Blackouts stay within their targets", not_checkable("see hvlab experiment")),
     Invariant(
         "L8",
         "Repeated operations do not leak resources",

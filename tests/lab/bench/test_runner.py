@@ -6,10 +6,10 @@ import pytest
 import typer
 
 from cli.errors import UsageError
-from lab.bench import Part
 from lab.bench.benchmark import PartResult
 from lab.bench.output import Output, unused_files
-from lab.bench.runner import GOALS, estimate_s, parse_goals, run_and_keep, show_list
+from lab.bench.parts import BENCHMARKS
+from lab.bench.runner import parse_memory, run, run_and_keep, select_benchmarks, show_list
 
 
 def output_in(folder):
@@ -46,31 +46,37 @@ def test_default_files_replace_no_earlier_result(tmp_path):
         assert unused_files("guide") == (Path("guide-2.html"), Path("guide-2.json"))
 
 
-def test_list_has_the_benchmarks_for_users_first(capsys):
-    show_list()
-    assert " page-path " not in capsys.readouterr().out
+def test_list_has_every_benchmark(capsys):
+    show_list(BENCHMARKS)
 
-    show_list(with_tuning=True)
-
-    for_users, _, for_tuning = capsys.readouterr().out.partition("for tuning hvlab")
-    assert " failover " in for_users
-    assert " page-path " not in for_users
-    assert " page-path " in for_tuning
+    listing = capsys.readouterr().out
+    assert [name for name in BENCHMARKS if f" {name} " not in listing] == []
 
 
-@pytest.mark.live
-def test_comparison_on_a_busy_machine_names_no_winner(tmp_path):
-    output = output_in(tmp_path)
-    output.busy.append("policies")
-
-    run_and_keep("policies", lambda: PartResult({}, [], conclusion="a ratio of 0.63"), output)
-
-    assert "too busy" in output.results["policies"].conclusion
+def test_selection_drops_duplicates_and_keeps_order():
+    assert select_benchmarks(BENCHMARKS, ["drain", "guide", "drain"]) == ["drain", "guide"]
+    assert select_benchmarks(BENCHMARKS, []) == list(BENCHMARKS)
 
 
-def test_only_selects_a_part_of_the_links_benchmark():
-    sections = GOALS[Part.LINKS]
-    assert parse_goals("fast", sections) == ["fast"]
-    assert estimate_s("links", goals=["fast"]) < estimate_s("links")
-    with pytest.raises(typer.BadParameter, match="slow, fast"):
-        parse_goals("blackout", sections)
+@pytest.mark.parametrize(("name", "remedy"), [("qemu", "hvlab experiment qemu"), ("x", "drain")])
+def test_unknown_name_is_refused_with_a_remedy(name, remedy):
+    with pytest.raises(typer.BadParameter, match=remedy):
+        select_benchmarks(BENCHMARKS, [name])
+
+
+def test_memory_is_refused_where_an_experiment_sets_it():
+    files = {"html_file": None, "json_file": None}
+
+    with pytest.raises(typer.BadParameter, match="cluster/drain --print"):
+        run(BENCHMARKS, ["drain"], rounds=1, memory="16MiB", as_json=False, **files)
+
+
+@pytest.mark.parametrize(("text", "size"), [("1GiB", 1 << 30), ("512MiB", 1 << 29)])
+def test_memory_sizes_are_parsed_with_units(text: str, size: int) -> None:
+    assert parse_memory(text) == size
+
+
+@pytest.mark.parametrize("text", ["", "1GB", "-1MiB", "0MiB", "4KiB", "lots"])
+def test_invalid_memory_size_is_rejected(text: str) -> None:
+    with pytest.raises(typer.BadParameter):
+        parse_memory(text)

@@ -105,20 +105,14 @@ def test_a_failed_start_leaves_only_its_logs(home: Home) -> None:
     assert (home.failed_logs("demo") / "node1.log").read_text() == "port in use"
 
 
-@pytest.mark.parametrize("is_other_process", [False, True])
-def test_failed_logs_outlive_a_temporary_home(home, tmp_path, monkeypatch, is_other_process):
+def test_failed_logs_outlive_a_temporary_home(home, tmp_path, monkeypatch):
     monkeypatch.setenv("HVLAB_HOME", str(home.root))
     temporary = Home.temporary(tmp_path / "scratch")
-    starter = Home(temporary.root) if is_other_process else temporary
-    with pytest.raises(RuntimeError), starter.starting("demo") as folder:
+    with pytest.raises(RuntimeError), temporary.starting("demo") as folder:
         (folder / "logs" / "node1.log").write_text("port in use")
         raise RuntimeError
 
-    message = str(starter.failed_logs("demo"))
-    if is_other_process:
-        message = temporary.rescue_logs(message)
-
-    assert message == str(home.failed_logs("demo"))
+    assert temporary.failed_logs("demo") == home.failed_logs("demo")
     assert (home.failed_logs("demo") / "node1.log").read_text() == "port in use"
 
 

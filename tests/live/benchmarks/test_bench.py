@@ -1,11 +1,11 @@
 """Cleanup after an interrupted benchmark."""
 
-import json
 import signal
 import subprocess
 from pathlib import Path
 
 from cli.errors import EXIT_FAILED
+from lab.bench.experiment.saved import read_saved
 from lab.process.home import Home
 from lab.process.procfs import is_running
 from tests.live.cli import ROOT, WITHIN_S, Cli
@@ -15,7 +15,7 @@ def test_terminating_a_benchmark_stops_its_lab_and_keeps_its_runs(tmp_path: Path
     cli = Cli(tmp_path, "")
     file = tmp_path / "bench.json"
     with subprocess.Popen(
-        cli.argv("bench", "rounds", "--rounds", "1", "--memory", "16MiB", f"--json-file={file}"),
+        cli.argv("bench", "drain", "--rounds", "1", f"--json-file={file}"),
         cwd=ROOT,
         env={**cli.env, "TMPDIR": str(tmp_path)},
         stdout=subprocess.DEVNULL,
@@ -23,9 +23,8 @@ def test_terminating_a_benchmark_stops_its_lab_and_keeps_its_runs(tmp_path: Path
         text=True,
     ) as measuring:
         assert measuring.stderr is not None
-        cases = (line for line in measuring.stderr if "round 1 of 1" in line)
-        assert next(cases) != next(cases), "the first was measured on a lab, which goes on"
-        (home,) = tmp_path.glob("hvlab-bench-*/home")
+        assert next(line for line in measuring.stderr if line.startswith("[1/"))
+        (home,) = tmp_path.glob("hvlab-experiment-*/home")
         (lab,) = Home(home).labs()
         assert any(is_running(process) for process in lab.processes)
         measuring.send_signal(signal.SIGTERM)
@@ -35,4 +34,4 @@ def test_terminating_a_benchmark_stops_its_lab_and_keeps_its_runs(tmp_path: Path
     assert "hvlab: interrupted before completion" in stderr
     assert not any(is_running(process) for process in lab.processes)
     assert not home.exists()
-    assert json.loads(file.read_text())["rounds"]["cases"][0]["runs"]
+    assert read_saved(file).runs

@@ -326,17 +326,16 @@ import sys
 from pathlib import Path
 from hvlab._packaging.paths import ROOT
 sys.path.insert(0, str(ROOT))
-from lab.bench.storage import initiators
 from lab.deploy.guard import guarded
 from lab.process.home import Home
-with guarded(Home(Path("home"))), initiators.run_san(Path()) as place:
-    print(place.port)
+with guarded(Home(Path("home"))):
+    print("guarded")
 """
 
 
 def test_helper_processes_ignore_user_packages(environment):
-    """The reaper of `hvlab chaos` and the SAN of `hvlab bench`."""
+    """The reaper of `hvlab chaos`."""
     with environment.user_code("PYTHONPATH", "package"), environment.user_code("cwd", "module"):
-        assert int(environment.run("python", "-c", HELPERS)) > 0
+        assert environment.run("python", "-c", HELPERS).strip() == "guarded"
 
     assert environment.import_log.read_text() == ""

@@ -52,8 +52,7 @@ NOT_RUN = {
     "hvlab completion fish | source": "is not for bash",
     "hvlab demo --json": "is silent for half a minute",
     "hvlab bench guide": "is a benchmark",
-    "hvlab bench goals --only blackout,post-copy": "is a benchmark",
-    "hvlab bench policies qemu --rounds 5 --html report.html": "is a benchmark",
+    "hvlab bench failover drain --rounds 5 --html report.html": "is a benchmark",
 }
 """Examples that are only parsed, and why."""
 

@@ -1,12 +1,11 @@
 """Performance goals and their verdicts. Goal names appear in JSON results."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Any
 
 from lab.bench.benchmark import goal_evidence, not_measured, outcome
 from lab.bench.experiment.stats import Spread, format_number
-from lab.bench.labels import label
 from lab.verify.checker.evidence import Evidence
 
 
@@ -41,9 +40,6 @@ class GoalResult:
     incomplete: str = ""
     """Why the samples do not cover the whole goal. They can then miss it, but not meet it."""
 
-    def with_notes(self, *notes: str) -> "GoalResult":
-        return replace(self, beside="; ".join(note for note in (self.beside, *notes) if note))
-
     @property
     def figure(self) -> float:
         spread = Spread.of(self.figures)
@@ -53,7 +49,7 @@ class GoalResult:
 
     @property
     def evidence(self) -> Evidence:
-        name = label(self.goal.name)
+        name = self.goal.name
         if not self.figures:
             return not_measured(name, self.missing)
         limit = self.goal.limit
@@ -80,7 +76,7 @@ class GoalResult:
     def cells(self) -> tuple[str, ...]:
         goal, count = self.goal, str(len(self.figures))
         measured = f"{Spread.of(self.figures)} {goal.unit}" if self.figures else ""
-        return label(goal.name), goal.wanted, measured, count, self.verdict, self.beside
+        return goal.name, goal.wanted, measured, count, self.verdict, self.beside
 
     def as_data(self) -> dict[str, Any]:
         return {
@@ -95,6 +91,3 @@ class GoalResult:
 
 def evidence_of(results: Sequence[GoalResult]) -> list[Evidence]:
     return [each.evidence for each in results]
-
-
-MEMORY_OVERHEAD = Goal("memory of an agent over its VM's", 64.0, "MiB", worst=True)

@@ -6,7 +6,7 @@ import numpy as np
 import xxhash
 from numpy.typing import NDArray
 
-from agent.memory.page_runs import Content, Pages, Runs, batches
+from agent.memory.page_runs import Content, Pages, Runs
 from agent.migration.stream.batches import PIECE_PAGES, page_checksum
 from agent.migration.stream.io.connection import IOVEC, Vectors
 from protocol.names import PAGE_BYTES
@@ -46,11 +46,6 @@ def pieces_of_run(array: NDArray[np.uint64], run: Runs) -> list[tuple[int, memor
     end = start + run.pages * PAGE_BYTES
     step = PIECE_PAGES * PAGE_BYTES
     return [(at, memory[at : min(at + step, end)]) for at in range(start, end, step)]
-
-
-def piece_checksums(array: NDArray[np.uint64], runs: Runs) -> list[int]:
-    """Return the checksum of each piece of a batch, computed in place."""
-    return [checksum_in_place(array, piece) for piece in batches(runs, PIECE_PAGES)]
 
 
 def checksum_in_place(array: NDArray[np.uint64], runs: Runs) -> int:

@@ -2,7 +2,7 @@ from pathlib import Path
 
 import pytest
 
-from lab.bench.experiment.design import load_experiment
+from lab.bench.experiment.design import BUILTIN, load_experiment
 from lab.bench.experiment.report import conditions, summary
 from lab.common.errors import TopologyError
 from tests.support.lab.experiment_design import load
@@ -96,3 +96,15 @@ def test_entries_of_cases_are_compared_at_equal_factors(tmp_path):
 
     plain = [case.name for case in experiment.cases[:2]]
     assert list(experiment.matched_baselines.values()) == plain * 2
+
+
+@pytest.mark.parametrize(
+    "file",
+    sorted([*BUILTIN.glob("*.yaml"), *BUILTIN.glob("goals/*.yaml")]),
+    ids=lambda file: str(file.relative_to(BUILTIN)),
+)
+def test_built_in_that_names_a_gigabit_has_a_link_and_no_rate_limit(file):
+    experiment = load_experiment(file)
+    if "Gbit/s" in experiment.about:
+        assert any(case.link_bytes_per_s == 125_000_000 for case in experiment.cases)
+        assert not any(case.request.rate for case in experiment.cases)

@@ -1,3 +1,1 @@
-"""Cluster benchmarks: failover time (`failover`), heartbeats under load (`heartbeats`,
-`shared_link`) and the idle cost of a large cluster (`scale`).
-"""
+"""Benchmarks of heartbeats, and of large and old clusters."""

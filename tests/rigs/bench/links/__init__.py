@@ -1,5 +1,1 @@
-"""Migration benchmarks.
-
-Start reading at `comparisons`, which defines the named comparisons, and `goals`, which defines the
-performance goals.
-"""
+"""Migrations over slow, distant and fast links, against arithmetic and QEMU."""

@@ -4,9 +4,8 @@ Each round starts a new lab for each link, so that its estimate has no earlier m
 """
 
 import itertools
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import asdict, dataclass, field, replace
-from functools import partial
 from pathlib import Path
 from statistics import median
 
@@ -33,7 +32,6 @@ from lab.net.fabric.layout import Fabric
 from lab.net.netns.fabric import NetnsFabric
 from lab.report.page import Table
 from lab.verify.checker.evidence import Evidence
-from tests.rigs.bench.links import fast_links, postcopy_links
 from tests.rigs.bench.links.link_qemu import NETWORK, measure_qemu
 
 DOWNTIME_MS = 50
@@ -183,7 +181,7 @@ def summarize(results: Sequence[LinkResult]) -> PartResult:
     return PartResult([asdict(result) for result in results], [table], evidence=goals)
 
 
-def run_slow_links(options: Options) -> PartResult:
+def run_benchmark(options: Options) -> PartResult:
     results = [LinkResult(link) for link in LINKS]
     order = interleaved(results, options.rounds, options.note, "links")
     for step, (_, result) in enumerate(order):
@@ -192,20 +190,3 @@ def run_slow_links(options: Options) -> PartResult:
         except LabError as error:
             result.failures.append(str(error))
     return summarize(results)
-
-
-SECTIONS: dict[str, Callable[[Options], PartResult]] = {
-    "slow": run_slow_links,
-    "fast": partial(fast_links.run_benchmark, fabrics=FABRICS),
-    "post-copy": partial(postcopy_links.run_benchmark, fabrics=FABRICS),
-}
-"""The parts that `--only` selects from. The data of each is a list."""
-
-
-def run_benchmark(options: Options) -> PartResult:
-    parts = [run(options) for name, run in SECTIONS.items() if name in (options.goals or SECTIONS)]
-    return PartResult(
-        [row for part in parts for row in part.data],
-        [table for part in parts for table in part.tables],
-        evidence=[goal for part in parts for goal in part.evidence],
-    )

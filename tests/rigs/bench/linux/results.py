@@ -51,13 +51,19 @@ LARGE = (OURS_LARGE, THEIRS_LARGE)
 VARIANTS = (*SMALL, *LARGE)
 
 GOALS = (
-    ("total time vs. QEMU multifd", 0.9, OURS, THEIRS, "transfer, s"),
+    ("transfer time vs. QEMU multifd", 0.9, OURS, THEIRS, "transfer, s"),
     ("client's gap vs. QEMU, both 20 ms", 1.1, OURS_TIGHT, THEIRS_TIGHT, "client's gap, ms"),
     ("blackout vs. QEMU, both 20 ms", 1.5, OURS_TIGHT, THEIRS_TIGHT, "blackout, ms"),
-    ("total time vs. QEMU multifd, 2 GiB", 0.5, OURS_LARGE, THEIRS_LARGE, "transfer, s"),
-    ("total time, comparing vs. the kernel's tracking", 2.0, OURS_COMPARING, OURS, "transfer, s"),
+    ("transfer time vs. QEMU multifd, 2 GiB", 0.5, OURS_LARGE, THEIRS_LARGE, "transfer, s"),
+    (
+        "transfer time, comparing vs. the kernel's tracking",
+        2.0,
+        OURS_COMPARING,
+        OURS,
+        "transfer, s",
+    ),
     ("as a user runs each: from the request", 1.0, OURS, THEIRS_DEFAULT, "from the request, s"),
-    ("engines: total time without the commit", 1.0, ENGINE, THEIRS, "total without commit"),
+    ("engines: transfer time without the commit", 1.0, ENGINE, THEIRS, "total without commit"),
     (
         "engines: blackout without the commit, both 20 ms",
         1.5,
@@ -119,7 +125,7 @@ FIGURES: dict[str, Figure] = {
     "blackout without commit": lambda sample: sample.migrated.blackout_s - sample.migrated.commit_s,
 }
 FORECASTS: dict[Literal["total_s", "wire_bytes", "blackout_s"], str] = {
-    "total_s": "total time",
+    "total_s": "transfer time",
     "wire_bytes": "bytes",
     "blackout_s": "blackout",
 }

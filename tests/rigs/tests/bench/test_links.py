@@ -6,7 +6,6 @@ from dataclasses import replace
 import pytest
 
 from lab.bench.experiment.testbed import Measurement
-from lab.bench.migration.comparisons import NAMES, TIMED_GOALS, comparison
 from protocol.workload import parse_workload
 from tests.rigs.bench.links import slow_links as links
 from tests.rigs.bench.links.slow_links import Link, LinkResult
@@ -69,11 +68,3 @@ def test_limit_of_the_blackout_allows_for_the_round_trip():
 
 def test_guest_writes_at_half_the_rate_of_its_link():
     assert parse_workload(links.precopy_case(LINK).workload).rate_bytes_per_s == 6_250_000
-
-
-@pytest.mark.parametrize("name", [*NAMES, *(f"goals/{goal}" for goal in TIMED_GOALS)])
-def test_comparison_that_names_a_gigabit_has_a_link_and_no_rate_limit(name):
-    experiment = comparison(name)
-    if "Gbit/s" in experiment.about:
-        assert any(case.link_bytes_per_s == 125_000_000 for case in experiment.cases)
-        assert not any(case.request.rate for case in experiment.cases)

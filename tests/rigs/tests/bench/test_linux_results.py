@@ -1,4 +1,4 @@
-"""The figures of `hvlab bench linux`."""
+"""The figures of the benchmark `linux`."""
 
 import json
 

@@ -1,5 +1,4 @@
-# hvlab bench adds the cases of all other goals.
-about: every case again, with the slow full memory verification at switchover
+about: streams, compression and deltas, with the slow full memory verification at switchover
 fixed: {memory: 1GiB, verify: full, workload: "uniform:rate=20MB/s,set=64MiB"}
 cases:
   - {name: "written, 2 streams", policy: downtime, downtime: 5ms, streams: 2}

@@ -1,5 +1,6 @@
 import pytest
 
+from lab.bench.experiment.design import BUILTIN, load_experiment
 from lab.bench.experiment.qemu.qmp import (
     LOST,
     MULTIFD,
@@ -11,11 +12,10 @@ from lab.bench.experiment.qemu.qmp import (
     gap_s,
     read_version,
 )
-from lab.bench.migration.comparison_runner import qemu_config
-from lab.bench.migration.comparisons import comparison
+from lab.bench.experiment.qemu.settings import qemu_config
 
-MULTIFD_ZSTD, POST_COPY = map(qemu_config, comparison("qemu").cases[-2:])
-TIGHT = qemu_config(comparison("goals/blackout").cases[2])
+MULTIFD_ZSTD, POST_COPY = map(qemu_config, load_experiment(BUILTIN / "qemu.yaml").cases[-2:])
+TIGHT = qemu_config(load_experiment(BUILTIN / "goals/blackout.yaml").cases[2])
 
 
 def heartbeat_log(first: int, count: int, began: float = 0.0, bits: int = 0) -> HeartbeatLog:

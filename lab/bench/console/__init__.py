@@ -1,1 +1,0 @@
-"""The benchmark of the console, in a real browser. Start with measure.py."""
