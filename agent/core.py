@@ -39,7 +39,7 @@ from agent.storage.machine import Storage
 from agent.storage.reports import Report, with_header
 from agent.validation.actions import RunMeasurement
 from agent.vm import live_changes, power, save, storage_move_dispatch
-from agent.vm.checkpoints.events import CheckpointsChanged, FreezeEnded
+from agent.vm.checkpoints.events import CheckpointGivenUp, CheckpointsChanged, FreezeEnded
 from agent.vm.checkpoints.jobs import CheckpointJobs
 from agent.vm.export import Transfers
 from agent.vm.export_events import FileCopyProgress, FilesCopied, StepsRan
@@ -290,6 +290,8 @@ class AgentCore:
                 return live_changes.on_applied(self.vms, event)
             case FreezeEnded():
                 return self.checkpoints.on_freeze_ended(event)
+            case CheckpointGivenUp():
+                return self.checkpoints.on_given_up(event)
             case CheckpointsChanged():
                 return self.checkpoints.on_changed(event)
             case StateWritten() | StateNotWritten():

@@ -7,7 +7,7 @@ from agent.memory.image_cache import ImageCacheChanged
 from agent.migration.postcopy.events import PostcopyEvent
 from agent.migration.reconnect_events import ReconnectEvent
 from agent.storage.events import DiskEvent
-from agent.vm.checkpoints.events import CheckpointsChanged, FreezeEnded
+from agent.vm.checkpoints.events import CheckpointGivenUp, CheckpointsChanged, FreezeEnded
 from agent.vm.export_events import TransferEvent
 from agent.vm.save_events import SaveEvent
 from agent.vm.spec_events import SpecApplied
@@ -422,6 +422,7 @@ VmEvent = (
     | VmDiskEvent
     | MirrorEvent
     | SaveEvent
+    | CheckpointGivenUp
     | CheckpointsChanged
     | FreezeEnded
     | SpecApplied

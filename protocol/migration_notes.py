@@ -6,7 +6,10 @@ from protocol.names import Step
 from protocol.units import format_duration, format_rate, plural
 
 if TYPE_CHECKING:
-    from protocol.api.attempts import AttemptRecord
+    from protocol.api.attempts import Attempt, AttemptRecord
+
+SWITCHED_OVER = ("completed", "memory-lost")
+"""The outcomes of a committed migration. Its `reason` says why pre-copy ended."""
 
 
 def network_note(record: "AttemptRecord") -> str:
@@ -24,12 +27,10 @@ def downtime_note(record: "AttemptRecord") -> str:
     return missed["sentence"] if missed else ""
 
 
-def is_fetching(record: "AttemptRecord") -> bool:
+def is_fetching(record: "Attempt") -> bool:
     """Return whether a post-copy has switched over, and has neither ended nor lost its guest."""
-    if Step.PULL.value not in record.get("steps", ()):
-        return False
-    is_open = record["ended_at"] is None and not record["memory_lost"]
-    return is_open and all(round_["guest_wait_s"] is None for round_ in record["rounds"])
+    live = record["live"]
+    return live is not None and live["step"] == Step.PULL.value and record["outcome"] is None
 
 
 def machine_note(record: "AttemptRecord") -> str:
@@ -57,10 +58,7 @@ def page_wait_note(record: "AttemptRecord") -> str:
 def has_unfinished_round(record: "AttemptRecord") -> bool:
     """Return whether an abort cut the record's final round short while the guest was running."""
     rounds = record.get("rounds")
-    if not rounds or record.get("decision") != "aborted" or record.get("blackout"):
-        return False
-    # A finished round that leaves no dirty page is followed by the stop decision.
-    return not rounds[-1]["dirty_pages_at_end"] and Step.STOP_DECISION.value not in record["steps"]
+    return bool(rounds and rounds[-1].get("phase") == "cut-short")
 
 
 def _unfinished_note(record: "AttemptRecord") -> str:

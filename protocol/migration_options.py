@@ -4,6 +4,7 @@ import enum
 from dataclasses import dataclass
 
 from protocol.errors import Refused
+from protocol.units import format_rate
 
 DEFAULT_DOWNTIME_S = 0.05
 STREAMS_MAX = 16
@@ -76,8 +77,8 @@ class MigrationOptions:
                 raise Refused(f"{name} is {value}; it must be {minimum} to {maximum}.")
         if 0 != self.rate_bytes_per_s < RATE_BYTES_PER_S_MIN:
             raise Refused(
-                f"rate_bytes_per_s is {self.rate_bytes_per_s}; it must be 0 for no limit, or at"
-                f" least {RATE_BYTES_PER_S_MIN}."
+                f"The rate limit is {format_rate(self.rate_bytes_per_s)}; it must be 0 for no "
+                f"limit, or at least {format_rate(RATE_BYTES_PER_S_MIN)}."
             )
 
 

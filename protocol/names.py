@@ -187,6 +187,8 @@ class Outcome(enum.Enum):
     FAILED = "failed"
     CANCELLED = "cancelled"
     REFUSED = "refused"
+    MEMORY_LOST = "memory-lost"
+    """A live migration was committed, but its guest did not survive and has to start again."""
 
 
 class Decision(enum.Enum):

@@ -363,6 +363,7 @@ def progress_report(
     reason: str = "",
     moved_pages: int = 0,
     parts: tuple[BlackoutPart, ...] = (),
+    fetched_share: float = 0.0,
 ) -> SendToCoordinator:
     return SendToCoordinator(
         Progress(
@@ -377,6 +378,7 @@ def progress_report(
             record,
             reason,
             parts,
+            fetched_share,
         )
     )
 

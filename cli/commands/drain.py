@@ -108,7 +108,7 @@ async def _drain(
                 concerned.update(vm["name"] for vm in vms)
                 left = vms_on(vms, node)
                 # A VM may arrive after the drain has begun, and even leave between two polls.
-                migrated = [row["vm"] for row in drain_attempts if row["outcome"] == "completed"]
+                migrated = [row["vm"] for row in drain_attempts if row["decision"] == "committed"]
                 hosted = list(dict.fromkeys([*hosted, *left, *migrated]))
                 if drain_is_over(left, rows, node):
                     break

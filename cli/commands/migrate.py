@@ -136,10 +136,10 @@ CompareForecast = Annotated[
 def failure(record: "Attempt") -> OperationFailed | None:
     """Return the error of a migration, unless its guest runs on the target with its memory."""
     vm = record.get("vm")
-    if record["outcome"] != "completed":
-        return OperationFailed("migration-failed", tables.outcome_line(record))
     if record.get("memory_lost"):
         return OperationFailed("memory-lost", tables.loss_line(record))
+    if record["outcome"] != "completed":
+        return OperationFailed("migration-failed", tables.outcome_line(record))
     if record["verified"] is False:
         return OperationFailed("verification-failed", f"The memory of {vm} differs on the target.")
     return None

@@ -36,9 +36,10 @@ def render(rows: "Sequence[Attempt]", now: float) -> Renderables:
     ]
     headings = (">attempt", "VM", "source", "target", "outcome", ">age", ">total", ">blackout")
     reasons = [
-        f"Migration {row['attempt']}: {row['reason']}"
+        f"Migration {row['attempt']}: {reason}"
         for row in rows
-        if row["reason"] and row["outcome"] not in (None, "completed")
+        if (reason := row["memory_lost"] or row["reason"])
+        and row["outcome"] not in (None, "completed")
     ]
     return [table("Migrations", headings, cells), *reasons]
 

@@ -8,6 +8,7 @@ import rich.console
 import rich.progress
 
 from cli.render.progress_lines import ProgressLines
+from protocol.migration_notes import is_fetching
 from protocol.names import PAGE_BYTES, Step
 from protocol.units import format_rate, format_size
 
@@ -16,7 +17,6 @@ if TYPE_CHECKING:
 
 
 DESCRIPTIONS = {step.value: step.description for step in Step}
-AFTER_COPYING = {"S8", "S9", "S10", "S11", "S12", "S13", "S14"}
 
 
 def current_step(attempt: "Attempt") -> str:
@@ -33,11 +33,15 @@ def sent_bytes(attempt: "Attempt") -> int:
 def rate_bytes_per_s(attempt: "Attempt") -> float | None:
     """Return the copy rate over the completed rounds or, before the first ends, the rate so far."""
     rounds = attempt.get("rounds") or []
+    live = attempt.get("live")
+    if live and is_fetching(attempt):
+        fetched_bytes = sent_bytes(attempt) - sum(round_["pages"] for round_ in rounds) * PAGE_BYTES
+        fetching_s = live["seconds"] - attempt["steps"].get(Step.PULL.value, live["seconds"])
+        return fetched_bytes / fetching_s if fetching_s > 0 else None
     seconds = sum(round_["seconds"] for round_ in rounds)
     if seconds > 0:
         return float(sum(round_["pages"] for round_ in rounds) * PAGE_BYTES / seconds)
     began_s = (attempt.get("steps") or {}).get(Step.FIRST_ROUND.value)
-    live = attempt.get("live")
     if began_s is None or live is None or not sent_bytes(attempt):
         return None
     seconds = live["seconds"] - began_s  # without the time to reserve and connect
@@ -49,13 +53,7 @@ def fraction(attempt: "Attempt") -> float | None:
     if has_ended(attempt):
         return 1.0
     live = attempt.get("live")
-    if not live:
-        return None
-    if current_step(attempt) in AFTER_COPYING:
-        return 0.99
-    total, sent = live.get("pages_total") or 0, live.get("pages_sent") or 0
-    # Dirty-page rounds follow the first full copy, so copying alone never reaches 100 %.
-    return min(0.95, sent / total * 0.9) if total and sent else None
+    return (live and live["fraction"]) or None
 
 
 def has_ended(attempt: "Attempt") -> bool:

@@ -12,7 +12,7 @@ from cli.render import disk_io
 from cli.render.long_table import LongTable
 from cli.session import Renderables
 from protocol import migration_times
-from protocol.migration_notes import migration_notes
+from protocol.migration_notes import SWITCHED_OVER, migration_notes
 from protocol.names import PAGE_BYTES, Step
 from protocol.naming import DEFAULT_WITNESS_NAME, escape_controls
 from protocol.units import (
@@ -371,8 +371,7 @@ def rounds(rows: "Iterable[Round]") -> rich.table.Table:
             f"{row['wire_bytes'] / MIB:,.1f}",
             f"{row['seconds'] * 1000:,.1f}",
             _mb_per_s(row["pages"], row["seconds"]),
-            format_count(row["dirty_pages_at_end"]),
-            _mb_per_s(row["dirty_pages_at_end"], row["seconds"]),
+            *_dirtied(row),
         ]
         for row in rows
     ]
@@ -381,6 +380,12 @@ def rounds(rows: "Iterable[Round]") -> rich.table.Table:
         *(">ms", ">MB/s", ">dirtied pages", ">dirtied MB/s"),
     )
     return table("Rounds", headings, cells)
+
+
+def _dirtied(row: "Round") -> tuple[str, str]:
+    if (rate := row["dirty_bytes_per_s"]) is None:
+        return "-", "-"
+    return format_count(row["dirty_pages_at_end"]), f"{rate / MB:,.0f}"
 
 
 def _mb_per_s(pages: int, seconds: float) -> str:
@@ -452,7 +457,7 @@ def outcome_line(record: "Attempt") -> str:
         f"to {text(record['target'])}: {text(record.get('outcome'))}"
     )
     took = "" if record.get("total_s") is None else f" in {format_ms(record['total_s'])}"
-    if record.get("outcome") == "completed" or not record.get("reason"):
+    if record.get("outcome") in SWITCHED_OVER or not record.get("reason"):
         return f"{head}{took}."
     return f"{head}{took}. Reason: {record['reason'].rstrip('.')}."
 
@@ -478,7 +483,7 @@ def record(row: "Attempt", *, compares_forecast: bool = False) -> Renderables:
         parts.append(loss_line(row))
     if row.get("rounds"):
         parts.append(rounds(row["rounds"]))
-    if row.get("outcome") == "completed":
+    if row.get("outcome") in SWITCHED_OVER:
         if row.get("reason"):
             parts.append(f"Reason for the switchover: {row['reason']}")
         parts += [

@@ -1,6 +1,7 @@
 """Commands that are not tied to one kind of object."""
 
 from collections.abc import Awaitable, Callable, Iterable
+from urllib.parse import unquote
 
 from nicegui import ui
 
@@ -12,7 +13,7 @@ from console.frame.widgets import FactList
 from console.model.cells import WARN
 from console.model.panes import Facts
 from console.model.state import Data
-from console.model.targets import Target
+from console.model.targets import FOLDERS, Target
 
 
 async def go(page: Page, target: Target) -> None:
@@ -25,7 +26,10 @@ async def request(
     """Send one request, after asking `question` if there is one."""
 
     async def send() -> None:
+        shown = page.target
         reply = await page.api.send(method, path, body)
+        if method == "DELETE" and shown.kind in FOLDERS and _names(path, shown):
+            page.go(FOLDERS[shown.kind])
         for warning in reply.get("warnings", ()) if isinstance(reply, dict) else ():
             page.notify(warning, WARN)
 
@@ -33,6 +37,11 @@ async def request(
         confirm(page, label, question, "Move" if label[0].isdigit() else label, send)
     else:
         await act(page, label.split(" - ", 1)[-1] if label[0].isdigit() else label, send)
+
+
+def _names(path: str, target: Target) -> bool:
+    """Return whether the API path is that of the object itself, and not of a part of it."""
+    return [unquote(part) for part in path.partition("?")[0].split("/")[2:]] == [target.name]
 
 
 def rename(

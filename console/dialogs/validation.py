@@ -115,7 +115,7 @@ async def validate(page: Page, this_cluster: bool) -> None:
         chosen_tests()
 
     def confirm() -> None:
-        names = ", ".join(chosen_tests()) or f"All {len(tests)} tests"
+        names = ", ".join(chosen_tests()) or "All that apply"
         facts = (("Servers to Test", ", ".join(chosen_nodes())), ("Tests", names))
         show_facts(page, confirmation, "You are ready to start validation", facts)
 

@@ -132,6 +132,11 @@ async def create(page: Page, on_node: str) -> None:
             "ha": available.value,
             "start": start.value,
         }
+        if body["local"] and body["ha"]:
+            raise UsageError(
+                "Location: a VM on a node's local disk cannot be highly available. Choose a "
+                "shared volume, or do not make it highly available now."
+            )
         created = await page.api.post("/vms", body)
         await page.feed.wait_until(lambda now: now.vm(created["name"]) is not None)
         page.go(Target("vm", created["name"]))
@@ -183,6 +188,7 @@ class _DiskList:
             self._size = text_field("Size of a new disk", "64MiB", api="size")
             self._kind = choice_field("Type", DISK_KINDS, "dynamic")
             add = button("Add disk", lambda: dialog.act("Add disk", self._add))
+        self._size.on("keydown.enter.stop", lambda: dialog.act("Add disk", self._add))
         self._size.enabled = self._kind.enabled = add.enabled = is_editable
         hint("Disks are added and removed at once. A removed disk's file stays on the volume.")
         self._show(row)

@@ -105,7 +105,9 @@ class Page:
                 self._strip.props('role=region aria-label="Live migrations"')
             with ui.element("aside").classes("hv-actions-pane").props("aria-label=Actions"):
                 ui.label("Actions").classes("hv-pane-title")
-                self._actions, self._row_actions = EntryList(self), EntryList(self)
+                # The picked row's actions come first, because the view's own can fill the pane.
+                self._row_actions = EntryList(self)
+                self._actions = EntryList(self)
             self._menu = ContextMenu(self)
         self._postponed = None if self.state.status else target or targets.CLUSTER
         self._show(target or targets.CLUSTER)

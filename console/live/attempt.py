@@ -58,13 +58,14 @@ def is_running(attempt: Attempt) -> bool:
     return attempt["ended_at"] is None
 
 
+def outcome_label(outcome: str) -> str:
+    return outcome.replace("-", " ").capitalize()
+
+
 def state_of(attempt: Attempt) -> tuple[str, str]:
     """Return the tone and the words for the attempt's state."""
-    if attempt.get("memory_lost"):
-        return BAD, "Memory lost"
-    if not is_running(attempt):
-        outcome = attempt["outcome"] or ""
-        return OUTCOME_TONES.get(outcome, BAD), outcome.capitalize()
+    if (outcome := attempt["outcome"]) is not None:
+        return OUTCOME_TONES.get(outcome, BAD), outcome_label(outcome)
     if attempt["live"] is None:
         return IDLE, attempt["state"]
     description = Step(attempt["live"]["step"]).description
@@ -88,7 +89,7 @@ def render_summary(attempt: Attempt) -> Markup:
     facts += [f"policy {attempt['policy']}"] if attempt["policy"] else []
     facts += [attempt["because"]] if attempt["because"] else []
     facts += [attempt["memory_lost"]] if attempt.get("memory_lost") else []
-    because = "Why pre-copy ended: " if attempt["outcome"] == "completed" else ""
+    because = "Why pre-copy ended: " if attempt["decision"] == "committed" else ""
     figures = (
         ("Elapsed" if is_running(attempt) else "Total time", total_s and format_duration(total_s)),
         ("Transferred", format_size(_sent_pages(attempt) * PAGE_BYTES)),
@@ -113,7 +114,7 @@ def render_summary(attempt: Attempt) -> Markup:
 
 def render_details(attempt: Attempt, memory_map: Data | None, why: Data | None) -> Markup:
     """Return everything below the memory map. `memory_map` is the current one, if any."""
-    measured = rates.intervals(attempt, memory_map, _precopy_rounds(attempt))
+    measured = rates.intervals(attempt, memory_map)
     chart = rates.render(measured, attempt["travel"]["rate_bytes_per_s"])
     return tag(
         "div.sections",
@@ -135,16 +136,6 @@ def _is_postcopy(attempt: Attempt) -> bool:
     return Step.PULL.value in attempt["steps"]
 
 
-def _precopy_rounds(attempt: Attempt) -> int:
-    """Return the number of rounds during which the guest ran on the source."""
-    rounds = attempt["rounds"]
-    if _is_postcopy(attempt):
-        has_final = not is_running(attempt) and attempt["outcome"] == "completed"
-    else:
-        has_final = "last pages" in attempt["blackout"]
-    return max(1, len(rounds) - has_final)
-
-
 def _phases(attempt: Attempt) -> Markup | None:
     phases = PHASES if _is_postcopy(attempt) else PHASES[:-1]
     reached = [
@@ -155,9 +146,7 @@ def _phases(attempt: Attempt) -> Markup | None:
     if not reached:
         return None
     current = len(phases) if attempt["outcome"] == "completed" else max(reached)
-    if is_running(attempt):
-        current = min(current, len(phases) - 1)
-    tones = [GOOD] * current + [BUSY if is_running(attempt) else BAD] + [IDLE] * len(phases)
+    tones = [GOOD] * current + [BUSY if attempt["outcome"] is None else BAD] + [IDLE] * len(phases)
     items = (
         tag(
             f"li.{tone}",
@@ -171,13 +160,12 @@ def _phases(attempt: Attempt) -> Markup | None:
 
 
 def _rounds(attempt: Attempt, memory_map: Data | None) -> Content:
-    precopy = _precopy_rounds(attempt)
     rounds: list[tuple[str, int, int | None, float]] = []
     for round_ in attempt["rounds"]:
-        label = str(round_["round"])
-        dirtied: int | None = round_["dirty_pages_at_end"] * PAGE_BYTES
-        if round_["round"] >= precopy:
-            label, dirtied = "post-copy" if _is_postcopy(attempt) else "paused", None
+        is_numbered = round_["phase"] in ("pre-copy", "cut-short")
+        label = str(round_["round"]) if is_numbered else round_["phase"]
+        has_rate = round_["dirty_bytes_per_s"] is not None
+        dirtied = round_["dirty_pages_at_end"] * PAGE_BYTES if has_rate else None
         label += f", throttled {round_['throttle']:.0%}" if round_["throttle"] else ""
         rounds.append((label, round_["pages"] * PAGE_BYTES, dirtied, round_["seconds"]))
     if memory_map and memory_map["round"] >= len(rounds) and memory_map["round_s"]:

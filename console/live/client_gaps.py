@@ -74,17 +74,16 @@ def _live_migrations(attempts: Iterable[Attempt]) -> Iterator[Interruption]:
         if attempt["target"] and attempt["outcome"] != "refused" and attempt["state"] != "Queued":
             kind = (
                 LIVE
-                if attempt["outcome"] in (None, "completed")
+                if attempt["outcome"] in (None, "completed", "memory-lost")
                 else f"{LIVE}, {attempt['outcome']}"
             )
-            is_lost = bool(attempt.get("memory_lost"))
             yield Interruption(
                 kind=kind,
                 at=attempt["asked_at"],
                 ended_at=attempt["ended_at"],
                 source=attempt["source"],
                 target=attempt["target"],
-                is_memory_lost=is_lost,
+                is_memory_lost=attempt["outcome"] == "memory-lost",
                 attempt=attempt,
             )
 

@@ -194,7 +194,7 @@ def _row(attempt: Attempt) -> Row:
             attempt["vm"],
             attempt["source"],
             attempt["target"] or "-",
-            cells.state_cell(state, state.capitalize()),
+            cells.state_cell(state, report.outcome_label(state)),
             cells.Cell("-" if total_s is None else format_duration(total_s), order=total_s or 0),
             cells.Cell(format_ms(blackout_s), order=blackout_s or 0),
         ),

@@ -26,19 +26,17 @@ class Interval:
     dirtied: float | None
 
 
-def intervals(attempt: Attempt, memory_map: Data | None, precopy_rounds: int) -> list[Interval]:
+def intervals(attempt: Attempt, memory_map: Data | None) -> list[Interval]:
     """Return the finished rounds, followed by the one that `memory_map` shows in progress."""
     measured = [
         Interval(
             round_["seconds"],
             # On a long link, `seconds` ends at an estimate, and pages may still be in buffers.
             round_["pages"] * PAGE_BYTES / (round_["seconds"] + _late_s(round_)),
-            round_["dirty_pages_at_end"] * PAGE_BYTES / round_["seconds"]
-            if round_["round"] < precopy_rounds
-            else None,
+            round_["dirty_bytes_per_s"],
         )
         for round_ in attempt["rounds"]
-        if round_["seconds"] > 0
+        if round_["seconds"] > 0 and round_["pages"]
     ]
     if memory_map and memory_map["round"] >= len(attempt["rounds"]) and memory_map["round_s"]:
         seconds = memory_map["round_s"]

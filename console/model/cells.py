@@ -58,6 +58,7 @@ _TONES = {
         "critical",
         "failed",
         "refused",
+        "memory-lost",
         "Paused-Critical",
         "Quarantined",
     ),

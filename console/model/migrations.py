@@ -79,7 +79,6 @@ class Strip:
             number: self._expires_at.get(number, now + RESULT_S)
             for number in self._seen
             if state.outcome(number) in ("completed", "cancelled")
-            and not state.attempts[number].get("memory_lost")
         }
         expired = {number for number, at in self._expires_at.items() if at <= now}
         self._seen -= expired

@@ -12,7 +12,6 @@ from protocol.api.attempts import Attempt, MigrationInStatus
 from protocol.api.groups import Group, GroupInStatus
 from protocol.api.nodes import Node, NodeInStatus
 from protocol.api.vms import Vm
-from protocol.migration_notes import is_fetching
 
 Data = dict[str, Any]
 _Named = TypeVar("_Named", bound=Mapping[str, Any])
@@ -34,7 +33,10 @@ class ClusterState:
         self.nodes: dict[str, NodeInStatus] = {}
         self.groups: dict[str, GroupInStatus] = {}
         self.unclustered: dict[str, GroupInStatus] = {}
-        """The VMs that are not highly available, and so are no groups."""
+        """The VMs that have no role, and so are no groups."""
+
+        self.local: frozenset[str] = frozenset()
+        """The groups whose VMs cannot fail over, because their files are on one node."""
 
         self.networks: dict[str, Data] = {}
         self.volumes: dict[str, Data] = {}
@@ -138,6 +140,7 @@ class ClusterState:
         self.volumes = _by_name(status["volumes"])
         self.migrating = {row["vm"]: row for row in status["migrations"]}
         self.waits = {row["group"]: row["reason"] for row in status["waits"]}
+        self.local = frozenset(status["not_highly_available"])
         self.saved = frozenset(status["saved"])
         self.paused = frozenset(status.get("paused", ()))
         self.paused_critical = frozenset(status.get("paused_critical", ()))
@@ -171,9 +174,8 @@ class ClusterState:
             del self.attempts[number]
 
     def outcome(self, attempt: int) -> str | None:
-        """Return None also while a post-copy fetches its pages, which it can still lose."""
         record = self.attempts.get(attempt)
-        return record.get("outcome") if record and not is_fetching(record) else None
+        return record["outcome"] if record else None
 
     def missing_attempts(self) -> set[int]:
         """Return the migrations whose first or final record the event stream has not delivered."""

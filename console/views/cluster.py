@@ -105,7 +105,7 @@ def _needs_attention(state: ClusterState, event: Data) -> bool:
 
 
 def health(states: Iterable[str], normal: str) -> Cell:
-    """Summarise states by the worst of them, such as `2 failed`."""
+    """Count the states that are not normal, the worst first, such as `2 failed, 1 saved`."""
     counts = Counter(states)
     if not counts:
         return Cell("None yet", MUTED, "remove")
@@ -113,14 +113,15 @@ def health(states: Iterable[str], normal: str) -> Cell:
         return toned("All up" if normal == "Up" else "All online", GOOD)
     ranks = {BAD: 0, WARN: 1}
     others = [name for name in counts if name != normal]
-    worst = min(others, key=lambda name: (ranks.get(state_cell(name).tone, 2), name))
-    return state_cell(worst, f"{counts[worst]:,} {words(worst).lower()}")
+    others.sort(key=lambda name: (ranks.get(state_cell(name).tone, 2), name))
+    text = ", ".join(f"{counts[name]:,} {words(name).lower()}" for name in others)
+    return state_cell(others[0], text)
 
 
 def _tiles(state: ClusterState) -> Iterator[Tile]:
     for label, rows, normal, target in (
         ("Nodes", state.nodes, "Up", targets.NODES),
-        ("Virtual machines", state.groups, "Online", targets.SERVICES),
+        ("Virtual machines", state.groups | state.unclustered, "Online", targets.SERVICES),
         ("Networks", state.networks, "Up", targets.NETWORKS),
         ("Shared volumes", state.volumes, "direct", targets.VOLUMES),
     ):

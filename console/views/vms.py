@@ -59,10 +59,12 @@ def vm_table(state: ClusterState, title: str, names: Sequence[str], empty: str =
 def services(state: ClusterState, target: Target) -> Pane:
     role = state.label("service or application")
     empty = f"None yet. Create a virtual machine, and then configure it as a {role}."
-    sections = [vm_table(state, "Virtual machines", list(state.groups), empty)]
-    if state.unclustered:
-        sections.append(vm_table(state, NOT_CLUSTERED, list(state.unclustered)))
-    return Pane(label_of(state, target), "The cluster keeps these running.", sections)
+    available = [name for name in state.groups if name not in state.local]
+    sections = [vm_table(state, "Virtual machines", available, empty)]
+    if others := sorted({*state.unclustered, *state.local}):
+        sections.append(vm_table(state, NOT_CLUSTERED, others))
+    subtitle = "The cluster keeps highly available VMs running."
+    return Pane(label_of(state, target), subtitle, sections)
 
 
 def vm(state: ClusterState, target: Target) -> Pane:
@@ -114,6 +116,9 @@ def _notes(state: ClusterState, details: Vm | None, is_clustered: bool) -> Itera
         yield Note(MUTED, text, relabel(state, [CONFIGURE_SERVICE]), "Not highly available")
     if details is None:
         return
+    if is_clustered and not details["highly_available"]:
+        text = "Its files are on its node, so it does not fail over. Move them to a shared volume."
+        yield Note(WARN, text, title="Not highly available")
     if details["reason"]:
         yield Note(WARN, details["reason"], title="Alert")
     move = details["storage_move"]

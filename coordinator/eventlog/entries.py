@@ -691,7 +691,7 @@ def migration_queued(vm: VmName, attempt: AttemptId, priority: str, reason: str)
 
 
 def migration_committed(vm: VmName, attempt: AttemptId, target: NodeName, epoch: Epoch) -> LogEntry:
-    text = f"Live migration of {vm} has completed: node {target} is the new owner."
+    text = f"Live migration of {vm} was committed: node {target} is the new owner."
     return LogEntry(EventId.MIGRATION_COMMITTED, "info", text, target, vm, epoch, attempt=attempt)
 
 

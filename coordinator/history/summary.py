@@ -50,9 +50,9 @@ class Totals:
 
     def add(self, row: AttemptRow) -> None:
         self.wire_bytes += sum(record.wire_bytes for record in row.rounds)
-        if row.outcome is not None:
-            self.outcomes[row.outcome.value] += 1
-        if row.outcome is Outcome.COMPLETED:
+        if (outcome := row.final_outcome) is not None:
+            self.outcomes[outcome.value] += 1
+        if outcome is Outcome.COMPLETED:
             self.duration_s.add(row.total_s)
             self.blackout_s.add(row.blackout_s)
 

@@ -486,7 +486,7 @@ class Close(InternalPlan):
         unreached = unreached_rate(core_state, closed, rate_bytes_per_s(closed))
         closed = replace(closed, unreached_bytes_per_s=unreached)
         if row.decision is Decision.COMMITTED and not closed.memory_lost:
-            closed = replace(closed, memory_lost=_loss_on_target(core_state, row))
+            closed = replace(closed, memory_lost=_loss_on_target(core_state, closed))
         puts = [(attempt_key(row.id), closed.data())]
         vm = core_state.cache.vms.get(row.vm)
         if vm is not None and vm.attempt == row.id:
@@ -509,6 +509,8 @@ def _closing_entries(row: AttemptRow) -> tuple[entries.LogEntry, ...]:
 
 def _loss_on_target(state: CoreState, row: AttemptRow) -> str:
     """Say why the guest of a committed attempt no longer runs on its target, if it does not."""
+    if any(record.guest_wait_s is not None for record in row.rounds):
+        return ""  # the post-copy has fetched every page, so a later failure is not its own
     if not state.in_committed_view(row.target, row.target_incarnation):
         return f"Target node {row.target} was removed from the cluster."
     vm = state.cache.vms.get(row.vm)

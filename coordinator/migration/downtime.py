@@ -3,7 +3,7 @@
 from coordinator.store.rows import AttemptRow
 from protocol.api.attempts import MissedDowntime
 from protocol.migration_options import DEFAULT_DOWNTIME_S
-from protocol.names import Decision, Step
+from protocol.names import Decision
 from protocol.units import format_duration, format_size
 
 POLICIES_WITH_TARGET = ("2008r2", "downtime", "auto-converge", "ramp", "post-copy")
@@ -34,18 +34,23 @@ def missed_downtime(row: AttemptRow) -> MissedDowntime | None:
     return {"target_s": target_s, "cause": cause, "sentence": sentence}
 
 
+def round_trip_s(row: AttemptRow) -> float:
+    """Return the latest measured round trip between source and target, or 0."""
+    return next((each.round_trip_s for each in reversed(row.rounds) if each.round_trip_s), 0.0)
+
+
 def _largest_cause(row: AttemptRow) -> tuple[str, str]:
     """Return a code and a description for the longest part of the blackout."""
     part, seconds = max(row.parts, key=lambda each: each[1])
     code = part.replace(" ", "-")
     took = format_duration(seconds)
-    is_postcopy = Step.PULL.value in dict(row.steps)
-    if part != "last pages" or not row.rounds or is_postcopy:
+    # Both parts wait for an answer of the target.
+    if part in ("last pages", "storage") and round_trip_s(row) > seconds / 2:
+        round_trip = format_duration(round_trip_s(row))
+        return "round-trip", f"a round trip on network {row.network} takes {round_trip}"
+    if part != "last pages" or not row.rounds or row.is_postcopy:
         return code, f"{PART_NAMES.get(part, part)} took {took}"
     last = row.rounds[-1]
-    if last.round_trip_s and last.round_trip_s > seconds / 2:
-        round_trip = format_duration(last.round_trip_s)
-        return "round-trip", f"a round trip on network {row.network} takes {round_trip}"
     if last.compare_s > seconds / 2:
         return "scan", f"finding the dirty pages took {format_duration(last.compare_s)}"
     return code, f"pre-copy left {format_size(last.wire_bytes)}, which took {took} to send"

@@ -8,6 +8,7 @@ long as the round was late.
 import math
 from itertools import islice
 
+from coordinator.migration.downtime import round_trip_s
 from coordinator.migration.link_estimate import estimate_link
 from coordinator.migration.options import lowest_limit
 from coordinator.store.rows import AttemptRow
@@ -22,6 +23,9 @@ REACHED_SHARE = 0.95
 
 LOST_S_MIN = 0.02
 """A round's start and end can cost this much on any machine."""
+
+INITIAL_WINDOW_BYTES = 10 * 1448
+"""TCP sends this much in its first round trip, and twice as much in each further one."""
 
 CONCURRENT_CANDIDATES_MAX = 128
 
@@ -59,12 +63,19 @@ def unreached_rate(state: CoreState, row: AttemptRow, limit_bytes_per_s: int) ->
         return 0.0
     fair_rate = link.bytes_per_s / (1 + _count_concurrent(state, row))
     allowed_rate = lowest_limit(math.ceil(fair_rate), limit_bytes_per_s)
-    needed_s = record.wire_bytes / allowed_rate
+    needed_s = record.wire_bytes / allowed_rate + _slow_start_s(row, allowed_rate)
     if record.sending_s <= max(needed_s / REACHED_SHARE, needed_s + LOST_S_MIN):
         return 0.0
     is_saturated = record.load.busy_share >= BUSY_SHARE_MIN
     is_starved = record.load.waiting_share >= 1 - needed_s / record.sending_s
     return allowed_rate if is_saturated or is_starved else 0.0
+
+
+def _slow_start_s(row: AttemptRow, rate_bytes_per_s: float) -> float:
+    """Return the time that TCP takes to fill the link, and to confirm the round's last byte."""
+    delay_s = round_trip_s(row)
+    windows = rate_bytes_per_s * delay_s / INITIAL_WINDOW_BYTES
+    return delay_s * (math.log2(max(1.0, windows)) + 1)
 
 
 def _count_concurrent(state: CoreState, row: AttemptRow) -> int:

@@ -46,6 +46,7 @@ from coordinator.migration.machine import (
     WriteClosed,
     WriteCommit,
 )
+from coordinator.migration.progress import fraction_done
 from coordinator.migration.records import merge_rounds
 from coordinator.migration.scheduler import StartQueued
 from coordinator.networks.networks import migration_networks, with_all_addresses
@@ -98,6 +99,8 @@ class ActiveAttempt:
     step: Step = Step.RESERVE
     pages_sent: int = 0
     pages_total: int = 0
+    fraction: float = 0.0
+    """The estimated share that is done. It never decreases."""
 
 
 class Orchestrator(Component):
@@ -239,6 +242,10 @@ class Orchestrator(Component):
         self._hand_over_disks(row, active)
         active.pages_total = progress.pages_total
         active.pages_sent = progress.pages_sent
+        has_first_round = any(
+            record.round == 0 and record.pages for record in active.measurements.rounds
+        )
+        active.fraction = max(active.fraction, fraction_done(progress, has_first_round))
         measurements = active.measurements
         rounds = measurements.rounds
         if progress.round is not None:

@@ -6,7 +6,7 @@ from coordinator.store.prediction_row import Prediction
 from coordinator.store.rows import AttemptRow
 from protocol.api import attempts as api
 from protocol.messages import Figure, Forecast, RoundRecord, Savings, Spread, Window
-from protocol.names import PAGE_BYTES, Outcome, Step
+from protocol.names import PAGE_BYTES, Outcome
 from protocol.units import format_duration
 
 FIGURES = ("rounds", "wire_bytes", "total_s", "blackout_s")
@@ -79,7 +79,7 @@ def explained_data(row: AttemptRow) -> api.Explained | None:
     prediction = row.predicted
     if prediction is None or row.blackout_s is None:
         return None
-    if row.outcome is not Outcome.COMPLETED or not row.closed or row.memory_lost:
+    if row.final_outcome is not Outcome.COMPLETED:
         return None
     predicted, actual = prediction.forecast, measured_figures(row)
     errors = {
@@ -129,7 +129,7 @@ def measured_setup_s(row: AttemptRow) -> float:
     """Return the time outside rounds and blackout: to reserve memory, connect and clean up."""
     assert row.ended_at is not None, "only an attempt that has ended can be measured"
     # The last round is a part of the blackout, except in post-copy.
-    rounds = row.rounds if Step.PULL.value in dict(row.steps) else row.rounds[:-1]
+    rounds = row.rounds if row.is_postcopy else row.rounds[:-1]
     inside = sum(record.seconds + record.stood_s for record in rounds)
     inside += sum(seconds for _, seconds in row.parts)
     return max(0.0, row.ended_at - row.asked_at - row.waited_s - inside)

@@ -8,11 +8,21 @@ from coordinator.migration.machine_limit import machine_limit_data
 from coordinator.migration.predictions import explained_data, predicted_data
 from coordinator.store.rows import AttemptRow
 from coordinator.txn.state import CoreState
-from protocol.api.attempts import AttemptRecord, Round, Travel
+from protocol.api.attempts import AttemptRecord, Round, RoundPhase, Travel
 from protocol.error_codes import find_code
 from protocol.failure_causes import CONNECTION_RESET, NO_MIGRATION_NETWORK
 from protocol.messages import BlackoutPart, RoundRecord
-from protocol.names import PAGE_BYTES, AttemptId, Epoch, NodeName, Outcome, Verify, VmName
+from protocol.names import (
+    PAGE_BYTES,
+    AttemptId,
+    Decision,
+    Epoch,
+    NodeName,
+    Outcome,
+    Step,
+    Verify,
+    VmName,
+)
 from protocol.windows.errors import E_FAIL, Win32, format_hresult, to_hresult
 
 PART_ORDER = ("pause", "last pages", "verify", "storage", "commit", "resume", "announce")
@@ -104,7 +114,7 @@ def rate_bytes_per_s(row: AttemptRow) -> int:
 
 def failure_hresult(row: AttemptRow) -> int | None:
     """Return the HRESULT that Windows reports for an attempt that did not complete."""
-    if row.outcome in (None, Outcome.COMPLETED):
+    if row.final_outcome in (None, Outcome.COMPLETED):
         return None
     refusal = find_code(row.refusal)
     win32 = None if refusal is None else refusal.win32
@@ -123,18 +133,19 @@ def attempt_record(row: AttemptRow) -> AttemptRecord:
     None means unknown so far; `blackout_s` is the sum of the parts.
     """
     hresult = failure_hresult(row)
+    outcome = row.final_outcome
     return {
         "attempt": row.id,
         "vm": row.vm,
         "source": row.source,
         "target": row.target,
         "network": row.network,
-        "outcome": None if row.outcome is None else row.outcome.value,
+        "outcome": None if outcome is None else outcome.value,
         "reason": row.reason,
         "total_s": row.total_s,
         "blackout_s": row.blackout_s,
         "blackout": dict(row.parts),
-        "rounds": [_round_data(record) for record in row.rounds],
+        "rounds": [_round_data(row, record) for record in row.rounds],
         "wire_bytes": sum(record.wire_bytes for record in row.rounds),
         "goodput_bytes_per_s": goodput_bytes_per_s(row.rounds),
         "verified": row.verified,
@@ -163,9 +174,29 @@ def attempt_record(row: AttemptRow) -> AttemptRecord:
     }
 
 
-def _round_data(record: RoundRecord) -> Round:
+def _phase(row: AttemptRow, record: RoundRecord) -> RoundPhase:
+    if record is not row.rounds[-1]:
+        return "pre-copy"
+    if row.is_postcopy:
+        return "pre-copy" if record.dirty_pages_at_end or record.round == 0 else "post-copy"
+    if "last pages" in dict(row.parts):
+        return "paused"
+    if row.decision is not Decision.ABORTED or row.parts or record.dirty_pages_at_end:
+        return "pre-copy"
+    # A finished round that leaves no dirty page is followed by the stop decision.
+    return "pre-copy" if Step.STOP_DECISION.value in dict(row.steps) else "cut-short"
+
+
+def _round_data(row: AttemptRow, record: RoundRecord) -> Round:
+    phase = _phase(row, record)
+    # The first round of a pure post-copy sends nothing, and leaves pages that nobody has written.
+    is_empty_start = record.round == 0 and not record.pages
+    has_dirty_rate = phase == "pre-copy" and record.seconds > 0 and not is_empty_start
+    dirty_bytes = record.dirty_pages_at_end * PAGE_BYTES
     return {
         "round": record.round,
+        "phase": phase,
+        "dirty_bytes_per_s": dirty_bytes / record.seconds if has_dirty_rate else None,
         "pages": record.pages,
         "zero_pages": record.zero_pages,
         "wire_bytes": record.wire_bytes,

@@ -72,6 +72,7 @@ def _attempt(state: CoreState, row: AttemptRow, active: ActiveAttempt | None) ->
             "round": max((r["round"] for r in record["rounds"]), default=None),
             "pages_sent": active.pages_sent,
             "pages_total": active.pages_total,
+            "fraction": active.fraction,
             "seconds": max(0.0, state.now - active.began_at),
         },
     }

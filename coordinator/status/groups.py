@@ -26,7 +26,16 @@ from coordinator.txn.state import CoreState
 from coordinator.vms import groups
 from protocol.api.groups import BasicResource, Group, Resource, ResourceDetails
 from protocol.disks import DiskRole
-from protocol.names import AttemptId, NodeName, Outcome, ResourceState, Step, VmName, WitnessKind
+from protocol.names import (
+    AttemptId,
+    Decision,
+    NodeName,
+    Outcome,
+    ResourceState,
+    Step,
+    VmName,
+    WitnessKind,
+)
 from protocol.naming import name_key, resolve
 from protocol.windows import cloud_witness
 from protocol.windows.personalities import Feature
@@ -181,7 +190,7 @@ class GroupStatus:
         latest = self.state.cache.attempts.latest(row.name)
         number, progress, reason = NO_MIGRATION, 0, 0
         current = None if row.attempt is None else self.state.cache.attempts.get(row.attempt)
-        if current is not None and current.outcome in (None, Outcome.COMPLETED):
+        if current is not None and current.final_outcome is None:
             number, progress = _progress(current, self.active.get(current.id))
         elif latest is not None and _is_of_this_run(latest, row):
             reason = failure_hresult(latest) or 0
@@ -296,15 +305,12 @@ def _is_of_this_run(attempt: AttemptRow, row: VmRow) -> bool:
 
 
 def _progress(row: AttemptRow, active: ActiveAttempt | None) -> tuple[int, int]:
-    """Return MigrationState and MigrationProgress. The first round counts for 90 %."""
+    """Return MigrationState and MigrationProgress."""
     step = Step.RESERVE if active is None else active.step
-    if row.outcome is Outcome.COMPLETED or step not in (*SETUP_STEPS, *TRANSFER_STEPS):
-        return MOVE, 99
-    if active is None or step in SETUP_STEPS:
-        return SETUP, 0
-    if step is not Step.FIRST_ROUND:
-        return TRANSFER, 90
-    return TRANSFER, min(90, 90 * active.pages_sent // max(1, active.pages_total))
+    percent = 0 if active is None else int(100 * active.fraction)
+    if row.decision is Decision.COMMITTED or step not in (*SETUP_STEPS, *TRANSFER_STEPS):
+        return MOVE, percent
+    return SETUP if step in SETUP_STEPS else TRANSFER, percent
 
 
 def _resource_fields(guid: str, parameters: Parameters, is_wanted: bool) -> ResourceDetails:

@@ -68,9 +68,7 @@ def shown_state(state: CoreState, node: NodeName) -> NodeState:
     if state.resigned_at is not None:
         is_waiting = agent is not None and not state.cache.nodes[node].stopped
         return NodeState.JOINING if is_waiting else NodeState.DOWN
-    if state.is_silent(node) and not any(
-        node in peer.reachable_peers and not state.is_silent(peer.node) for peer in state.agents
-    ):
+    if state.is_node_lost(node):
         return NodeState.DOWN
     node_state = state.node_state(node)
     if agent is not None and node_state is NodeState.UP and _awaits_first_lease(state, agent):

@@ -11,6 +11,8 @@ from dataclasses import dataclass
 from coordinator.connectivity.agents import Agent
 from coordinator.status.flags import group_flags
 from coordinator.status.vms import vm_activity
+from coordinator.storage.disks import queries
+from coordinator.storage.vm import requirements
 from coordinator.store.changes import ChangeCursor
 from coordinator.store.group_rows import GroupRow
 from coordinator.store.rows import CLUSTER, VmRow
@@ -35,6 +37,9 @@ WAITING = "waiting"
 BLOCKED = "blocked"
 """VMs that are offline because they cannot be started."""
 
+LOCAL = "local"
+"""Clustered VMs that are not highly available, because their files are on one node."""
+
 MIGRATING = "migrating"
 PAUSED, PAUSED_CRITICAL = "paused", "paused critical"
 POWERED_OFF = "powered off"
@@ -53,6 +58,7 @@ class VmEntry:
     """The VM's line in the cluster status. Readers share it and must not modify it."""
 
     has_fault: bool = False
+    is_local: bool = False
 
     def indexes(self) -> set[Index]:
         row = self.row
@@ -60,6 +66,7 @@ class VmEntry:
         flags = {
             CLUSTERED: row.clustered,
             UNCLUSTERED: not row.clustered,
+            LOCAL: row.clustered and self.is_local,
             SAVED: row.spec.saved is not None,
             WAITING: row.clustered and is_waiting,
             BLOCKED: self.state is ResourceState.OFFLINE and bool(row.waiting),
@@ -81,7 +88,7 @@ class _OwnerWatch:
 
     vms: set[VmName]
     agent: Agent | None
-    condition: tuple[bool, bool]
+    condition: tuple[bool, bool, bool]
 
 
 class VmTable:
@@ -96,6 +103,7 @@ class VmTable:
         self._stale: set[VmName] = set()
         self._rows, self._reports = ChangeCursor[str](), ChangeCursor[VmName]()
         self._is_cluster_stopped = False
+        self._has_volumes = False
 
     # ---- Reading
 
@@ -141,9 +149,12 @@ class VmTable:
         keys = self._rows.take(cache.changes)
         reported = self._reports.take(state.agents.vm_changes)
         is_stopped = cache.cluster is not None and cache.cluster.stopped
-        if keys is None or reported is None or is_stopped != self._is_cluster_stopped:
+        has_volumes = any(queries.is_csv(row) for row in cache.disks.values())
+        concerns_all = is_stopped != self._is_cluster_stopped or has_volumes != self._has_volumes
+        if keys is None or reported is None or concerns_all:
             self._stale.update(self.entries, cache.vms)
         self._is_cluster_stopped = is_stopped
+        self._has_volumes = has_volumes
         self._stale.update(reported or ())
         if keys is None:
             self._rendered.clear()
@@ -165,10 +176,12 @@ class VmTable:
             group = state.cache.groups.get(name, DEFAULT_GROUP)
             shown, why, flags = vm_state(state, row), reason(row, group), group_flags(row, group)
             has_fault = shown is ResourceState.ONLINE and vm_activity(state, row).is_critical
+            is_local = requirements.is_local(state, row.spec)
             if (
                 old
                 and old.row is row
                 and (old.state, old.reason, old.has_fault) == (shown, why, has_fault)
+                and old.is_local == is_local
                 and old.summary["status_information"] == flags
             ):
                 return
@@ -179,7 +192,7 @@ class VmTable:
                 "epoch": row.epoch,
                 "status_information": flags,
             }
-            new = self.entries[name] = VmEntry(row, shown, why, summary, has_fault)
+            new = self.entries[name] = VmEntry(row, shown, why, summary, has_fault, is_local)
         else:
             self.entries.pop(name, None)
         self._reindex(name, old.indexes() if old else set(), new.indexes() if new else set())
@@ -217,8 +230,9 @@ class VmTable:
             del self._owners[owner]
 
 
-def _observe(state: CoreState, owner: Owner) -> tuple[Agent | None, tuple[bool, bool]]:
+def _observe(state: CoreState, owner: Owner) -> tuple[Agent | None, tuple[bool, bool, bool]]:
     """Return all that `vm_state` reads about an owner, apart from its reports on single VMs."""
     agent = state.agents.by_incarnation(*owner)
     is_paused = agent is not None and (state.is_split or state.lacks_lease(agent))
-    return agent, (state.is_out_of_contact(*owner), is_paused)
+    is_down = state.is_node_lost(owner[0])
+    return agent, (state.is_out_of_contact(*owner), is_paused, is_down)

@@ -21,6 +21,7 @@ from coordinator.vms.groups import configuration_state, vm_state
 from protocol.api.fields import typed_settings
 from protocol.api.settings import VmSettings
 from protocol.api.vms import StoredVm, Vm, VmDisk, VmDrive
+from protocol.checkpoints.jobs import JobKind
 from protocol.guest_ports import SERVICE_WORKLOAD_FORWARDS, FindHolder, avoid_host_ports, endpoints
 from protocol.messages.power import NO_CONTACT, GuestHeartbeat, GuestReport
 from protocol.names import Hold, ResourceState
@@ -29,6 +30,10 @@ from protocol.vm_settings.drives import HardDrive
 from protocol.vm_settings.table import GENERATED_SPEC_SETTINGS, spec_values
 from protocol.vm_switch import shown_addresses
 from protocol.workload import format_workload
+
+CHECKPOINT_PAUSE = "its checkpoint is being taken"
+CHECKPOINT_PAUSE_SHOWN_S = 3.0
+"""Every checkpoint pauses its guest. A VM is shown as paused only if that takes this long."""
 
 
 class VmActivity(NamedTuple):
@@ -56,7 +61,8 @@ def vm_activity(state: CoreState, row: VmRow) -> VmActivity:
     lost = report.lost_volume and f"node {row.owner} cannot reach {report.lost_volume}"
     source = report.awaited_source
     waits = source and f"its guest waits for memory pages from node {source}"
-    reason = lost or report.disk_full or waits
+    is_held = Hold.OPERATOR in report.holds and _has_slow_checkpoint(state, row)
+    reason = lost or report.disk_full or waits or (CHECKPOINT_PAUSE if is_held else "")
     return VmActivity(
         state=shown,
         steps=steps,
@@ -67,6 +73,13 @@ def vm_activity(state: CoreState, row: VmRow) -> VmActivity:
         pause_reason=reason,
         is_critical=Hold.FAULT in report.holds or bool(waits),
     )
+
+
+def _has_slow_checkpoint(state: CoreState, row: VmRow) -> bool:
+    job = row.checkpoints.job
+    if job is None or job.kind is not JobKind.CREATE:
+        return False
+    return state.wall - job.subject.created_at > CHECKPOINT_PAUSE_SHOWN_S
 
 
 def vm_data(
@@ -251,7 +264,7 @@ def _power_state(state: CoreState, row: VmRow, now: VmActivity) -> str:
             return "Off" if row.spec.saved is None else "Saved"
         case _ if now.is_critical:
             return "PausedCritical"
-        case _ if Hold.LEASE in holds:
+        case _ if Hold.LEASE in holds or now.pause_reason == CHECKPOINT_PAUSE:
             return "Paused"
         case _ if row.paused:
             return "Pausing" if now.running else "Paused"

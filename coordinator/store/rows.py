@@ -34,6 +34,7 @@ from protocol.names import (
     Outcome,
     Priority,
     ResourceState,
+    Step,
     Term,
     Timing,
     Verify,
@@ -623,6 +624,19 @@ class AttemptRow(Record):
         """The sum of the blackout parts, or None if the source was lost before it reported."""
         parts = dict(self.parts)
         return sum(parts.values()) if "pause" in parts else None
+
+    @property
+    def final_outcome(self) -> Outcome | None:
+        """The outcome that users see. A committed attempt can lose its guest until it ends."""
+        if self.memory_lost:
+            return Outcome.MEMORY_LOST
+        is_at_risk = self.decision is Decision.COMMITTED and not self.closed
+        return None if is_at_risk else self.outcome
+
+    @property
+    def is_postcopy(self) -> bool:
+        """Whether the guest was handed over before all of its memory."""
+        return Step.PULL.value in dict(self.steps)
 
     @property
     def total_s(self) -> float | None:

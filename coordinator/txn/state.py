@@ -313,6 +313,22 @@ class CoreState:
             return True
         return self.now - max(self.leading_since, heard_at or self.leading_since) > 2 * lease_s
 
+    def is_node_lost(self, node: NodeName) -> bool:
+        """Return whether a node is shown as Down because nothing is heard of it.
+
+        A follower and a new leader cannot know that.
+        """
+        agent = self.agents.by_node(node)
+        if self.resigned_at is not None:
+            return agent is None and not self.is_mirror
+        if agent is None and self.is_taking_over and self.committed_incarnation(node):
+            return False
+        if agent is None and self.node_state(node) is NodeState.DOWN:
+            return True
+        return self.is_silent(node) and not any(
+            node in peer.reachable_peers and not self.is_silent(peer.node) for peer in self.agents
+        )
+
     def last_heard(self, node: NodeName, incarnation: Incarnation) -> float | None:
         """Return the steady time of the incarnation's last report to this leader, if any."""
         heard_at = self.agents.last_heard(node, incarnation)

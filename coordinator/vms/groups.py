@@ -53,6 +53,8 @@ def vm_state(state: CoreState, vm: VmRow) -> ResourceState:
         and state.is_out_of_contact(vm.owner, vm.owner_incarnation)
     ):
         return ResourceState.UNKNOWN
+    if state.is_node_lost(vm.owner):
+        return ResourceState.UNKNOWN
     group = state.cache.groups.get(vm.name)
     if group is not None and group.move_to is not None:
         return ResourceState.OFFLINE_PENDING

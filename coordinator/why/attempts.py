@@ -15,6 +15,7 @@ OUTCOME_PHRASES = {
     "failed": "failed",
     "cancelled": "was cancelled",
     "refused": "was refused",
+    "memory-lost": "lost the guest's memory after the switchover",
     None: "has not ended",
 }
 
@@ -54,9 +55,6 @@ def summarize(record: Attempt) -> str:
 
 
 def _outcome_phrase(record: Attempt) -> str:
-    """The outcome is "completed" from the commit on, but a post-copy can still go wrong."""
-    if record["memory_lost"]:
-        return "lost the guest's memory after the switchover"
     if is_fetching(record):
         return "has switched over, and is still fetching missing pages"
     return OUTCOME_PHRASES[record["outcome"]]
@@ -78,7 +76,8 @@ def explain_outcome(record: Attempt, log: Sequence[Record]) -> Answer | None:
 
     Return None if all went well.
     """
-    if not record["memory_lost"] and (record["outcome"] == "completed" or not record["reason"]):
+    is_committed = record["decision"] == "committed"
+    if not record["memory_lost"] and (is_committed or not record["reason"]):
         return None
     ends = (record["source"], record["target"])
     problems = tuple(

@@ -75,7 +75,8 @@ def _last_pages(record: Attempt, rounds: Rounds, seconds: float) -> Cause:
         before = rounds.live[-1]
         dirtied = format_size(before.dirty_pages_at_end * PAGE_BYTES)
         evidence.append(f"The guest dirtied {dirtied} during round {before.round}.")
-    if (round_trip_s := rounds.last.round_trip_s or 0.0) >= NOTABLE_ROUND_TRIP_S:
+    # The round trip was measured earlier, perhaps behind other traffic.
+    if NOTABLE_ROUND_TRIP_S <= (round_trip_s := rounds.last.round_trip_s or 0.0) <= seconds:
         evidence.append(f"This includes a round trip of {format_duration(round_trip_s)}.")
     message = f"The remaining {left} were sent at {speed}."
     return Cause("last-pages", message, seconds, tuple(map(Evidence, evidence)))

@@ -18,6 +18,10 @@ from protocol.timestamps import steady_at
 from protocol.units import format_duration
 
 UNASSIGNED = ("failed", "It had failed and was not yet assigned to a node.")
+BOOTING = ("booting", "Its guest had not yet reported that a port listens.")
+CRITICAL_PAUSES = (EventId.DISK_SPACE_EXHAUSTED, EventId.VM_PAUSED_FOR_CRITICAL_ERROR)
+CRITICAL_RESUMES = (EventId.DISK_SPACE_AVAILABLE, EventId.VM_RESUMED_FROM_CRITICAL_ERROR)
+RUNNING_EVENTS = (EventId.GROUP_ONLINE, *CRITICAL_RESUMES)
 STAGES = {
     EventId.RESOURCE_FAILED: UNASSIGNED,
     EventId.GROUP_FAILING_OVER: UNASSIGNED,
@@ -36,7 +40,8 @@ STAGES = {
     EventId.GROUP_OFFLINE: ("off", "It was off until a start was requested."),
     EventId.GROUP_MOVING: ("moving", "It was moving to another node."),
     EventId.GROUP_COMING_ONLINE: ("starting", "{node} started it."),
-    EventId.GROUP_ONLINE: ("booting", "Its guest had not yet reported that a port listens."),
+    **dict.fromkeys(CRITICAL_PAUSES, ("paused-critical", "It was paused until its disks worked.")),
+    **dict.fromkeys(RUNNING_EVENTS, BOOTING),
 }
 """The cause to which the time after each event is attributed."""
 
@@ -45,6 +50,7 @@ OUTAGE_START_EVENTS = (
     EventId.VM_UNMONITORED,
     EventId.GROUP_GOING_OFFLINE,
     EventId.GROUP_OFFLINE,
+    *CRITICAL_PAUSES,
 )
 
 
@@ -75,19 +81,30 @@ def last_outage(events: Sequence[Record], is_booting: bool) -> Outage | None:
     current: list[Record] = []
     reports_readiness = False
     for event in events:
-        is_online = bool(current) and current[-1]["id"] == EventId.GROUP_ONLINE
+        previous = current[-1]["id"] if current else None
+        is_online = previous in RUNNING_EVENTS
+        is_paused = previous in CRITICAL_PAUSES
+        has_restarted = any(each["id"] == EventId.GROUP_COMING_ONLINE for each in current)
         if event["id"] == EventId.GUEST_READY:
             reports_readiness = True
             if is_online:
                 outage = Outage(tuple(current), steady_at(event))
                 current = []
+        elif event["id"] in CRITICAL_RESUMES:
+            if is_paused and has_restarted:
+                current.append(event)
+            elif is_paused:
+                outage = Outage(tuple(current), steady_at(event))
+                current = []
+        elif is_paused and event["id"] == EventId.GROUP_ONLINE:
+            continue  # the guest was paused before its start was logged
         elif event["id"] in (STAGES if current and not is_online else OUTAGE_START_EVENTS):
             if is_online and not reports_readiness:
                 current = []
             current.append(event)
     if not current:
         return outage
-    if current[-1]["id"] == EventId.GROUP_ONLINE and not is_booting:
+    if current[-1]["id"] in RUNNING_EVENTS and not is_booting:
         return Outage(tuple(current[:-1]), steady_at(current[-1]), omits_boot=True)
     return Outage(tuple(current), None)
 
@@ -99,6 +116,8 @@ def explain_downtime(vm: Vm, log: Sequence[Record], now: float) -> Answer | None
     outage = last_outage(own, is_booting=is_linux and vm["ready"] is False)
     if outage is None:
         return None
+    if outage.until is not None and vm["power_state"] == "PausedCritical":
+        return None  # a later one has begun, and no event says when
     until = now if outage.until is None else outage.until
     total_s, first = until - outage.began_at, outage.events[0]
     causes = {} if first.get("since") is None else {"silent": _lease_wait_cause(first, log)}

@@ -1,14 +1,14 @@
 """An attempt's rounds by phase, and the throughput and dirty rates derived from them."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from typing import Any
 
 from coordinator.migration.history import MIN_SAMPLE_BYTES, NO_HISTORY_PREFIXES, RATE_LIMITED_SHARE
 from coordinator.migration.predictions import CPU_BOUND_SHARE, TOLERANCE
 from protocol.api.attempts import Attempt
 from protocol.messages import RoundRecord
-from protocol.migration_notes import has_unfinished_round
-from protocol.names import PAGE_BYTES, Step
+from protocol.names import PAGE_BYTES
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,14 +23,20 @@ class Rounds:
 
 
 def split_rounds(record: Attempt) -> Rounds:
-    rounds = tuple(RoundRecord(**fields) for fields in record["rounds"])
-    if has_unfinished_round(record):
-        return Rounds(rounds[:-1])  # its time is a cause of its own
-    if rounds and Step.PULL.value in record["steps"] and not rounds[-1].dirty_pages_at_end:
-        return Rounds(rounds[:-1], postcopy_round=rounds[-1])
-    if not rounds or "last pages" not in record["blackout"]:
-        return Rounds(rounds)
-    return Rounds(rounds[:-1], last=rounds[-1])
+    rounds = tuple(_to_record(round_) for round_ in record["rounds"])
+    match record["rounds"][-1]["phase"] if rounds else "pre-copy":
+        case "cut-short":
+            return Rounds(rounds[:-1])  # its time is a cause of its own
+        case "post-copy":
+            return Rounds(rounds[:-1], postcopy_round=rounds[-1])
+        case "paused":
+            return Rounds(rounds[:-1], last=rounds[-1])
+    return Rounds(rounds)
+
+
+def _to_record(round_: Mapping[str, Any]) -> RoundRecord:
+    derived = ("phase", "dirty_bytes_per_s")
+    return RoundRecord(**{name: value for name, value in round_.items() if name not in derived})
 
 
 def wire_rate(rounds: Sequence[RoundRecord]) -> float:

@@ -17,9 +17,9 @@ READERS = 20
 
 
 async def fetch_open_attempt(api: Client) -> Attempt:
-    """Return the newest migration that has no outcome yet. Raises LabError if there is none."""
+    """Return the newest migration that is not decided yet. Raises LabError if there is none."""
     rows = await api.attempts()
-    attempt = next((row for row in rows if row["outcome"] is None), None)
+    attempt = next((row for row in rows if row["decision"] == "open"), None)
     if attempt is None:
         raise LabError(
             "no migration is in progress: start one first, for example with hvlab migrate sql01"

@@ -17,7 +17,7 @@ from protocol.io.breakpoints import JOB, JobKind
 from protocol.migration_options import RATE_BYTES_PER_S_MIN
 from protocol.names import Step
 from protocol.naming import same_name
-from protocol.units import plural
+from protocol.units import format_rate, plural
 from protocol.windows.errors import to_hresult
 
 BOOT_TIMEOUT_S = 60.0
@@ -135,7 +135,9 @@ class MigrationCrawls(OperationFault):
 
     def __post_init__(self) -> None:
         if self.rate_bytes_per_s < RATE_BYTES_PER_S_MIN:
-            raise UsageError(f"the rate is too low: use at least {RATE_BYTES_PER_S_MIN} bytes/s")
+            raise UsageError(
+                f"the rate is too low: use at least {format_rate(RATE_BYTES_PER_S_MIN)}"
+            )
 
     async def reply(self) -> Reply:
         return {"rate_bytes_per_s": self.rate_bytes_per_s}

@@ -1,6 +1,6 @@
 """Responses about migration attempts."""
 
-from typing import Annotated, TypedDict
+from typing import Annotated, Literal, TypedDict
 
 from protocol.api.fields import Default
 from protocol.migration_options import Compress, Marking
@@ -64,8 +64,18 @@ class Explained(TypedDict):
     sentence: str
 
 
+RoundPhase = Literal["pre-copy", "cut-short", "paused", "post-copy"]
+
+
 class Round(TypedDict):
     round: int
+    phase: Annotated[
+        RoundPhase,
+        "the guest ran on the source (cut-short: until an abort), was paused, or ran on the target",
+    ]
+    dirty_bytes_per_s: Annotated[
+        float | None, "what the guest wrote, counting each page once; null if it was not measured"
+    ]
     pages: int
     zero_pages: int
     wire_bytes: int
@@ -144,6 +154,7 @@ class Live(TypedDict):
     round: int | None
     pages_sent: int
     pages_total: int
+    fraction: Annotated[float, "the estimated share that is done, from 0 to 0.99"]
     seconds: float
 
 
@@ -158,7 +169,7 @@ class AttemptRecord(TypedDict):
     preferred_network: Annotated[
         str | None, "the network that it would take if all networks worked; null if unknown"
     ]
-    outcome: Annotated[str | None, Outcome]
+    outcome: Annotated[str | None, Outcome, "null for as long as it can still change"]
     hresult: Annotated[
         str | None,
         Default(None),
@@ -173,7 +184,7 @@ class AttemptRecord(TypedDict):
     memory_lost: Annotated[
         str,
         "why the guest was lost after the commit; empty if it was not. The outcome is then "
-        "completed, but the VM has to start again",
+        "memory-lost, and the VM has to start again",
     ]
     fallback: Annotated[
         str,

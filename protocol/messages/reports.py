@@ -363,7 +363,7 @@ class Progress(Header):
     """The source has reached `step`.
 
     `round` is the round that just ended, if any. `parts` is the blackout breakdown known so far
-    while post-copy is still fetching pages.
+    while post-copy is still fetching pages, and `fetched_share` how many of those it has.
     """
 
     attempt: AttemptId
@@ -374,6 +374,7 @@ class Progress(Header):
     round: RoundRecord | None
     reason: str = ""
     parts: tuple[BlackoutPart, ...] = ()
+    fetched_share: float = 0.0
 
 
 @dataclass(frozen=True, slots=True)

@@ -100,7 +100,7 @@ class Console:
         self.page = page
         self.centre = page.get_by_role("main")
         self.actions = page.get_by_role("complementary", name="Actions")
-        self.migrations = page.get_by_role("region", name="Live migrations")
+        self.migrations = page.get_by_role("region", name="Live migrations", exact=True)
         self.title = self.centre.get_by_role("heading", level=1)
         self.dialog = page.get_by_role("dialog").last
 
@@ -131,7 +131,7 @@ class Console:
 
     def action(self, first: str, *labels: str) -> None:
         """Click an entry of the Actions pane, then through its submenu."""
-        self.actions.get_by_role("button", name=label(first)).last.click()
+        self.actions.get_by_role("button", name=label(first)).first.click()
         for text in labels:
             self.entry(text).click()
 

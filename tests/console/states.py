@@ -35,7 +35,10 @@ def status(nodes=("Up", "Up", "Up"), vms=("Online",), **fields):
             for n, state in enumerate(nodes, start=1)
         ],
         "groups": groups,
-        **{key: [] for key in (*empty, "migrations", "saved", "unclustered")},
+        **{
+            key: []
+            for key in (*empty, "migrations", "saved", "unclustered", "not_highly_available")
+        },
         **fields,
     }
 
@@ -51,7 +54,14 @@ def migration(number=1, vm="vm1", state="Travelling"):
 
 
 def attempt(number=1, outcome=None, sent=50):
-    live = {"step": "S5", "round": None, "pages_sent": sent, "pages_total": 100, "seconds": 1.0}
+    live = {
+        "step": "S5",
+        "round": None,
+        "pages_sent": sent,
+        "pages_total": 100,
+        "fraction": 0.009 * sent,
+        "seconds": 1.0,
+    }
     return {
         **migration(number),
         "outcome": outcome,

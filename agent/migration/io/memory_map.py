@@ -67,17 +67,19 @@ class PrecopyCounter:
 
 
 class PostcopyCounter:
-    """Counts during post-copy, which sends only the pages that became dirty during pre-copy."""
+    """Counts during post-copy. The missing pages are dirty, unless pre-copy has sent nothing."""
 
     is_postcopy = True
 
-    def __init__(self, number: int, missing: Runs, in_use: Runs) -> None:
+    def __init__(self, number: int, missing: Runs, in_use: Runs, is_pure: bool = False) -> None:
         self.round, self.in_use = number, in_use
         self._missing = missing
+        self._is_pure = is_pure
 
     def count(self, edges: Pages) -> tuple[Pages, Pages]:
-        dirty = page_cells.count_in_cells(self._missing, edges)
-        return np.zeros_like(dirty), dirty
+        missing = page_cells.count_in_cells(self._missing, edges)
+        none = np.zeros_like(missing)
+        return (missing, none) if self._is_pure else (none, missing)
 
     def round_progress(self) -> tuple[float, int, int]:
         return 0.0, 0, 0

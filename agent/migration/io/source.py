@@ -128,6 +128,7 @@ class OutgoingMigration:
     announced: Runs | None = None
     """The pages in use that the target was told. None until then."""
 
+    has_deferred_all: bool = False
     generation: int = 0
     round_s: float = 0.0
     target_load: ThreadLoad | None = None
@@ -168,7 +169,9 @@ class OutgoingMigration:
             return None
         if self.postcopy is not None:
             missing, number = self.postcopy.missing_pages(), self.postcopy.round
-            return None if missing is None else PostcopyCounter(number, missing, self.dirty.in_use)
+            if missing is None:
+                return None
+            return PostcopyCounter(number, missing, self.dirty.in_use, self.has_deferred_all)
         interrupted = None if self.interrupted is None else self.interrupted.sender
         return PrecopyCounter(self.dirty, self.sender or interrupted)
 
@@ -386,6 +389,7 @@ class Source:
     def send_round(self, order: SendRound) -> None:
         """Start a round. Completes with `RoundSent`, `ConnectionBroken` or `PeerLost`."""
         outgoing = self._attempts[order.attempt]
+        outgoing.has_deferred_all = order.defers_all
         outgoing.job = self._start_job(
             order.attempt, self._send_round(order, outgoing, outgoing.generation)
         )

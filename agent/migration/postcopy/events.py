@@ -173,6 +173,15 @@ class FetchProgressed:
 
 
 @dataclass(frozen=True, slots=True)
+class ServingProgressed:
+    """Source: a periodic count of the pages sent since the pause, and of those that are left."""
+
+    attempt: AttemptId
+    sent_pages: int
+    remaining_pages: int
+
+
+@dataclass(frozen=True, slots=True)
 class PostcopyServed:
     """Source: the target has all pages. `record` describes what was sent."""
 
@@ -210,6 +219,7 @@ AfterCommit = (
     PostcopyConnected
     | PostcopyDisconnected
     | FetchProgressed
+    | ServingProgressed
     | PostcopyServed
     | PostcopyDone
     | PeerLeft
@@ -219,6 +229,7 @@ PostcopySourceEvent = (
     DiscardBitmapReady
     | PostcopyConnected
     | PostcopyDisconnected
+    | ServingProgressed
     | PostcopyServed
     | PeerLeft
     | Superseded
@@ -240,6 +251,7 @@ PostcopyEvent = (
     | PostcopyConnected
     | PostcopyDisconnected
     | FetchProgressed
+    | ServingProgressed
     | PostcopyServed
     | PostcopyDone
 )

@@ -19,6 +19,7 @@ from agent.migration.postcopy.events import (
     RescanDirty,
     SendLatePages,
     ServePages,
+    ServingProgressed,
     StopWorker,
     Superseded,
 )
@@ -126,6 +127,12 @@ def step_serving(
     match event:
         case PostcopyServed(_, record):
             return _on_served(state, record, order, context)
+        case ServingProgressed(_, sent, remaining):
+            share = sent / max(1, sent + remaining)
+            report = progress_report(
+                order, context, Step.PULL, state.precopy, moved_pages=sent, fetched_share=share
+            )
+            return state, (report,)
         case PostcopyConnected():
             return replace(state, broken_s=None), ()
         case PostcopyDisconnected(is_final=True) | Superseded() | DeadlinePassed():
@@ -156,7 +163,8 @@ def _on_served(
     ended = replace(state.ended, verified=verified or None, rounds=precopy.rounds)
     state = replace(state, precopy=precopy, ended=ended)
     after, actions = _clean_up(state, order)
-    return after, (progress_report(order, context, Step.PULL, precopy, record), *actions)
+    report = progress_report(order, context, Step.PULL, precopy, record, fetched_share=1.0)
+    return after, (report, *actions)
 
 
 def _clean_up(state: ServingPages, order: Migrate) -> StepResult:

@@ -37,6 +37,13 @@ class FreezeEnded:
 
 
 @dataclass(frozen=True, slots=True)
+class CheckpointGivenUp:
+    """The job will not commit, so its guest can go on. `CheckpointsChanged` follows the cleanup."""
+
+    vm: VmName
+
+
+@dataclass(frozen=True, slots=True)
 class StopMerging:
     """Interrupt the merge of the VM's job. A later job continues it."""
 

@@ -12,6 +12,7 @@ from agent.storage.reports import NO_HEADER, Report
 from agent.vm.checkpoints.events import (
     CancelChange,
     ChangeCheckpoints,
+    CheckpointGivenUp,
     CheckpointsChanged,
     FreezeEnded,
     FreezeFileSystems,
@@ -132,6 +133,10 @@ class CheckpointJobs:
             return self._fail(order, event.reason)
         return self._run(order)
 
+    def on_given_up(self, event: CheckpointGivenUp) -> Outcome:
+        """Resume the guest now, because the job's cleanup may wait for a volume."""
+        return self._resume_guest(self._running[event.vm])
+
     def on_changed(self, event: CheckpointsChanged) -> Outcome:
         order = self._running.pop(event.vm)
         out = [*self._release(order), *self._end(order, event)]
@@ -139,10 +144,14 @@ class CheckpointJobs:
         return out if waiting is None else [*out, *self._begin(waiting)]
 
     def _release(self, order: RunCheckpointJob) -> Outcome:
+        if (record := self._record(order)) is not None:
+            record.saving = None
+        return self._resume_guest(order)
+
+    def _resume_guest(self, order: RunCheckpointJob) -> Outcome:
         record = self._record(order)
         if record is None:
             return []
-        record.saving = None
         thaw: Outcome = [ThawFileSystems(order.vm)] if order.job.freezes else []
         if not _pauses(order) or Hold.OPERATOR not in record.holds:
             return thaw

@@ -32,7 +32,7 @@ class AttemptFilter:
         )
 
     def matches_row(self, row: AttemptRow) -> bool:
-        return self.matches(row.id, row.vm, row.outcome and row.outcome.value)
+        return self.matches(row.id, row.vm, row.final_outcome and row.final_outcome.value)
 
 
 class AttemptQuery:

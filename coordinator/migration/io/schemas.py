@@ -105,8 +105,8 @@ class MigrateBody(Body):
 
 class AttemptsQuery(Query):
     vm: LongName | None = Field(None, description="the name of a VM")
-    outcome: Literal["completed", "failed", "cancelled", "refused"] | None = Field(
-        None, description="completed, failed, cancelled or refused"
+    outcome: Literal["completed", "failed", "cancelled", "refused", "memory-lost"] | None = Field(
+        None, description="completed, failed, cancelled, refused or memory-lost"
     )
     before: Annotated[int, Field(ge=1, le=10**9)] | None = Field(
         None, description="the number of the last attempt received; only lower ones are listed"

@@ -23,6 +23,7 @@ def status(snapshot: StatusSnapshot) -> Data:
         **snapshot.status,
         **_activity(snapshot),
         "saved": list(snapshot.saved),
+        "not_highly_available": list(snapshot.table.names(vm_table.LOCAL)),
         "powered_off": list(snapshot.table.names(vm_table.POWERED_OFF)),
         "paused": list(snapshot.table.names(vm_table.PAUSED)),
         "paused_critical": list(snapshot.table.names(vm_table.PAUSED_CRITICAL)),

@@ -105,6 +105,9 @@ class Status(_StatusFields, Answered):
     )
     waits: list[Waiting] = Field(description="groups that should be running but cannot be placed")
     saved: list[str] = Field(description="VMs that resume from a saved state when they start")
+    not_highly_available: list[str] = Field(
+        description="groups whose VMs cannot fail over, because their files are local"
+    )
     powered_off: list[str] = Field(description="VMs whose guests have powered themselves off")
     paused: list[str] = Field(description="VMs that a user has paused")
     paused_critical: list[str] = Field(description="VMs that are paused until their disks respond")

@@ -9,6 +9,7 @@ from lab.report.page import Section
 from lab.report.plots import BLACKOUT, COLOURS, ROUND
 from lab.verify.checker.disruptions import HOST_OVERLOAD, Disruption
 from protocol.api.attempts import Attempt
+from protocol.migration_notes import SWITCHED_OVER
 from protocol.names import Step
 
 PLOTS_MAX = 12
@@ -61,7 +62,7 @@ def _round_spans(record: Attempt) -> Iterator[Span]:
     rounds = record["rounds"]
     started_at = record["asked_at"]  # after any wait in the queue
     at = started_at + steps.get(Step.FIRST_ROUND.value, 0.0)
-    for row in rounds[:-1] if record["outcome"] == "completed" else rounds:
+    for row in rounds[:-1] if record["outcome"] in SWITCHED_OVER else rounds:
         length_s = row["seconds"] + row["stood_s"]
         yield at, at + length_s
         at += length_s

@@ -120,9 +120,8 @@ async def migrate(
     except LabError:
         raise NotAvailable(f"The migration did not finish within {within_s:g} s.") from None
     if record["outcome"] != "completed":
-        raise NotAvailable(f"The migration ended as {record['outcome']}: {record['reason']}")
-    if cause := record.get("memory_lost"):
-        raise NotAvailable(f"The migration lost the guest's memory: {cause}")
+        cause = record["memory_lost"] or record["reason"]
+        raise NotAvailable(f"The migration ended as {record['outcome']}: {cause}")
     return record
 
 

@@ -7,6 +7,7 @@ from lab.report.plots import COLOURS
 from lab.report.time_line import AMBER, BLUE, GREEN, GREY, RED, Bar, Lane, render_lanes
 from lab.verify.scenarios.history import MEMBERSHIP, History, Span, find_fault_periods
 from protocol.api.attempts import AttemptRecord, Round
+from protocol.migration_notes import SWITCHED_OVER
 from protocol.names import Step
 from protocol.units import plural
 
@@ -85,7 +86,7 @@ def _migration_bars(history: History, attempt: AttemptRecord) -> Iterator[Bar]:
     the outcome.
     """
     blackout_s, at_s = attempt["blackout_s"] or 0.0, attempt["asked_at"]
-    has_final_round = attempt["outcome"] == "completed" or "last pages" in attempt["blackout"]
+    has_final_round = attempt["outcome"] in SWITCHED_OVER or "last pages" in attempt["blackout"]
     copied = attempt["rounds"][:-1] if blackout_s and has_final_round else attempt["rounds"]
     end_s = history.duration_s if attempt["ended_at"] is None else attempt["ended_at"]
     if blackout_s:
@@ -106,7 +107,7 @@ def _migration_bars(history: History, attempt: AttemptRecord) -> Iterator[Bar]:
 
 def _paused_s(history: History, attempt: AttemptRecord, end_s: float) -> float:
     """Return when the guest last ran on the source before its pause."""
-    if attempt["outcome"] != "completed" and Step.STOP_DECISION.value in attempt["steps"]:
+    if attempt["outcome"] not in SWITCHED_OVER and Step.STOP_DECISION.value in attempt["steps"]:
         # It ran there again afterwards.
         return (
             attempt["asked_at"] + attempt["steps"][Step.STOP_DECISION.value] + attempt["waited_s"]

@@ -106,7 +106,7 @@ def test_pause_that_a_lost_source_never_reported_is_unknown() -> None:
 
 
 def test_round_that_a_cancel_cut_short_is_pointed_out() -> None:
-    partial = {**RECORD["rounds"][0], "dirty_pages_at_end": 0}
+    partial = {**RECORD["rounds"][0], "phase": "cut-short", "dirty_bytes_per_s": None}
     aborted = {"outcome": "cancelled", "decision": "aborted", "blackout": {}, "steps": {"S5": 0.1}}
 
     text = printed(tables.record({**RECORD, **aborted, "rounds": [partial]}))

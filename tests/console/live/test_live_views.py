@@ -60,6 +60,28 @@ def test_a_migration_shows_its_memory_as_it_runs_and_is_explained_afterwards(ui,
     expect(ui.row("2")).to_contain_text("Completed")
 
 
+def test_a_post_copy_advances_and_its_lost_guest_is_shown_in_every_view(ui, lab):
+    lab.data("vm", "create", "big", "--memory", "64MiB", "--node", "node1")
+    ui.select("Live Migrations")
+    body = {"policy": "post-copy:rounds=0", "rate": "2MB/s", "compress": "off"}
+    number = str(post(lab, "/vms/big/migrate", to="node2", **body)["attempt"])
+
+    expect(ui.centre.last).to_contain_text(re.compile(r"Elapsed[3-9]\.\d+ sTransferred[5-9]\."))
+    expect(ui.migrations).to_contain_text(re.compile(r"[1-4]\d%: fetching missing pages"))
+    expect(ui.centre.get_by_role("img", name=re.compile("Dirty again: 0 "))).to_be_visible()
+    expect(ui.row(number)).to_contain_text("Running")
+    lab.data("fault", "kill", "node1")
+
+    expect(ui.row(number)).to_contain_text("Memory lost", timeout=60_000)
+    expect(ui.centre.locator(".lv-phases li").last).to_have_class(re.compile("bad"))
+    expect(ui.migrations).to_contain_text("big lost its memory on the way to node2")
+    assert lab.data("migrations", "big")[0]["outcome"] == "memory-lost"
+    lab.data("fault", "heal", "--all")
+    lab.data("vm", "stop", "big")
+    lab.data("vm", "delete", "big")
+    ui.migrations.get_by_role("button", name="Dismiss").click()
+
+
 def test_a_link_is_cut_and_healed_by_keyboard_alone(ui):
     ui.select("Live View")
     in_picture(ui, "Node node1: Up").focus()

@@ -301,6 +301,13 @@ def test_settings_rename_and_delete_which_asks_first(ui, console_lab) -> None:
     ui.dialog.get_by_label("Size of a new disk").fill("1MiB")
     ui.double_click("Add disk")
     expect(ui.dialog).to_contain_text("1 MiB on Volume1, dynamic")
+    ui.dialog.get_by_label("Size of a new disk").fill("2MiB")
+    ui.dialog.get_by_label("Size of a new disk").press("Enter")
+    expect(ui.dialog).to_contain_text("2 MiB on Volume1, dynamic")
+    ui.dialog.get_by_role("button", name="Remove").last.click()
+    expect(ui.dialog).to_contain_text("Remove Disk")
+    ui.press("Remove")
+    expect(ui.dialog.get_by_role("button", name="Resize")).to_have_count(1)
     ui.press("Resize")
     ui.dialog.get_by_label("New size").fill("127GiB")
     ui.press("Resize")
@@ -317,18 +324,21 @@ def test_settings_rename_and_delete_which_asks_first(ui, console_lab) -> None:
     ui.press("Eject")
     expect(ui.dialog.locator(".hv-list-row")).to_contain_text("Empty")
     ui.finish()
-    ui.menu(ui.row("old01"), "More Actions", "Rename")
+    ui.row("old01").dblclick(position={"x": 70, "y": 12})
+    ui.action("More Actions", "Rename")
     ui.dialog.get_by_label("New name").fill("new01")
     ui.finish("Rename")
 
-    ui.menu(ui.row("new01"), "More Actions", "Delete")
+    expect(ui.centre).to_contain_text("Summary of new01")
+    ui.action("More Actions", "Delete")
     expect(ui.dialog.get_by_role("button", name="Cancel")).to_be_focused()
     ui.finish("Cancel")
     changed = console_lab.data("vm", "show", "new01")
     assert changed["memory_bytes"] == 16 * 2**20
     assert [drive["kind"] for drive in changed["drives"]] == ["dvd"]
-    ui.menu(ui.row("new01"), "More Actions", "Delete")
+    ui.action("More Actions", "Delete")
     ui.finish("Delete")
+    expect(ui.title).to_have_text("Services and applications")
     expect(ui.row("new01")).to_have_count(0)
 
 

@@ -131,7 +131,7 @@ def test_result_leaves_the_strip_by_itself_unless_it_is_a_failure(outcome, left)
 
 def test_post_copy_is_shown_as_running_until_its_pages_have_arrived() -> None:
     strip, state = Strip(), cluster_state(migrations=[migration()])
-    fetching = {"outcome": "completed", "steps": {"S14": 1.0}, "memory_lost": ""}
+    fetching = {"live": attempt(1)["live"] | {"step": "S14"}, "steps": {"S14": 1.0}}
     state.set_attempt(attempt(1) | fetching)
     assert titles(strip, state) == ["Migrating vm1 from node1 to node2"]
 

@@ -64,7 +64,7 @@ ROUND = {
     "round": 0,
     "seconds": 2.0,
     "pages": 1000,
-    "dirty_pages_at_end": 100,
+    "dirty_bytes_per_s": 50 * PAGE_BYTES,
     "overlap_s": 0.0,
     "round_trip_s": None,
 }
@@ -73,17 +73,17 @@ ROUND = {
 def test_rate_of_a_round_counts_the_time_that_its_pages_were_still_in_buffers():
     late = ROUND | {"overlap_s": 0.75, "round_trip_s": 0.25}
 
-    [interval] = rates.intervals({"rounds": [late]}, None, 1)
+    [interval] = rates.intervals({"rounds": [late]}, None)
 
     assert interval.sent == 400 * PAGE_BYTES
 
 
 def test_the_rates_include_the_round_in_progress_but_no_dirty_rate_of_a_paused_guest():
-    finished = [ROUND | {"round": number} for number in range(2)]
+    finished = [ROUND, ROUND | {"round": 1, "dirty_bytes_per_s": None}]
     sent, dirtied = 500 * PAGE_BYTES, 50 * PAGE_BYTES
 
-    assert rates.intervals({"rounds": []}, MAP, 1) == [rates.Interval(2.0, 10e6, 2e6)]
-    assert rates.intervals({"rounds": finished}, MAP, 1) == [
+    assert rates.intervals({"rounds": []}, MAP) == [rates.Interval(2.0, 10e6, 2e6)]
+    assert rates.intervals({"rounds": finished}, MAP) == [
         rates.Interval(2.0, sent, dirtied),
         rates.Interval(2.0, sent, None),
     ]

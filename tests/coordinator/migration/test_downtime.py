@@ -34,6 +34,16 @@ def attempt(last_pages_s, commit_s=0.002, downtime_s=0.02, policy="downtime", **
     [
         (attempt(0.09, round_trip_s=0.001), "last-pages", "1 MiB"),
         (attempt(0.09, round_trip_s=0.08), "round-trip", "80"),
+        (
+            replace(attempt(0, round_trip_s=0.05), parts=(("pause", 0), ("storage", 0.06))),
+            "round-trip",
+            "50",
+        ),
+        (
+            replace(attempt(0, round_trip_s=0.05), parts=(("pause", 0), ("storage", 0.4))),
+            "storage",
+            "400",
+        ),
         (attempt(0.09, compare_s=0.07), "scan", "70"),
         (attempt(0.01, commit_s=0.3), "commit", "300"),
     ],

@@ -79,3 +79,14 @@ def test_concurrent_migration_takes_half_of_the_link(other):
 )
 def test_migration_at_another_time_or_place_takes_nothing(other):
     assert judge(first_round(0.49), other=other) == pytest.approx(LINK_BYTES_PER_S)
+
+
+@pytest.mark.parametrize(("round_trip_s", "is_blamed"), [(0.002, True), (0.05, False)])
+def test_slow_start_of_a_long_link_is_not_the_machines_fault(round_trip_s, is_blamed):
+    size_bytes = 32 << 20
+    seconds = size_bytes / 11.95e6 + 0.3
+    record = replace(
+        first_round(1, size_bytes=size_bytes), seconds=seconds, round_trip_s=round_trip_s
+    )
+
+    assert bool(judge(record, rate_bytes_per_s=12_500_000)) == is_blamed

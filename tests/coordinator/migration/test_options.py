@@ -146,7 +146,7 @@ def test_an_attempt_keeps_the_rates_of_the_moment_when_it_began() -> None:
     ("choice", "fragment"),
     [
         (("streams", 17), "streams is 17; it must be 1 to 16"),
-        (("rate_bytes_per_s", 10), "at least 1000000"),
+        (("rate_bytes_per_s", 10), "at least 1 MB/s"),
         (("downtime_s", 9999.0), "0 to 3600"),
     ],
 )

@@ -12,7 +12,7 @@ from coordinator.migration.records import (
 from coordinator.store.rows import AttemptRow
 from protocol.messages import BlackoutPart, RoundRecord
 from protocol.migration_options import DEFAULT_MIGRATION_OPTIONS, MigrationOptions
-from protocol.names import NetworkName
+from protocol.names import Decision, NetworkName, Outcome
 from tests.support.coordinator.store_rows import ATTEMPT
 
 CONTRACT = {
@@ -26,6 +26,7 @@ def test_record_has_the_public_fields() -> None:
 
     assert record.keys() >= CONTRACT
     assert set(record["rounds"][0]) == {
+        "phase", "dirty_bytes_per_s",
         "round", "pages", "zero_pages", "wire_bytes", "seconds", "dirty_pages_at_end",
         "packed_pages", "delta_pages", "kept_pages", "left_pages", "cpu_s", "throttle",
         "resumed", "stood_s", "resumed_over", "awaited_pages", "median_wait_s", "p99_wait_s",
@@ -54,7 +55,7 @@ def test_recorded_rate_is_lowest_of_own_limit_and_network_limit() -> None:
 
 
 def test_unknown_record_values_are_none() -> None:
-    record = attempt_record(replace(ATTEMPT, ended_at=None, outcome=None, parts=()))
+    record = attempt_record(replace(ATTEMPT, ended_at=None, outcome=None, memory_lost="", parts=()))
 
     assert record["total_s"] is record["outcome"] is record["blackout_s"] is None
     only_targets = attempt_record(replace(ATTEMPT, parts=(("resume", 0.004),)))
@@ -88,3 +89,45 @@ def test_a_record_keeps_how_long_the_attempt_waited_for_a_coordinator() -> None:
     row = Measurements(waited_s=7.5).merge_into(ATTEMPT)
 
     assert attempt_record(AttemptRow.read(row.data()))["waited_s"] == 7.5
+
+
+@pytest.mark.parametrize(
+    ("ended_at", "memory_lost", "outcome"),
+    [
+        (None, "", None),
+        (9.0, "", "completed"),
+        (None, "x", "memory-lost"),
+        (9.0, "x", "memory-lost"),
+    ],
+)
+def test_committed_attempt_has_no_outcome_while_it_can_lose_its_guest(
+    ended_at, memory_lost, outcome
+):
+    committed = replace(ATTEMPT, decision=Decision.COMMITTED, outcome=Outcome.COMPLETED)
+
+    record = attempt_record(replace(committed, ended_at=ended_at, memory_lost=memory_lost))
+
+    assert record["outcome"] == outcome
+    assert (record["hresult"] is not None) == bool(memory_lost)
+
+
+EMPTY = RoundRecord(0, 0, 0, 0, 0.01, 1000)
+FULL = RoundRecord(0, 1000, 0, 4096000, 2.0, 100)
+LAST = RoundRecord(1, 100, 0, 409600, 0.2, 0)
+
+
+@pytest.mark.parametrize(
+    ("rounds", "steps", "parts", "expected"),
+    [
+        ((FULL, LAST), (), (("last pages", 0.2),), [("pre-copy", 204800), ("paused", None)]),
+        ((FULL, LAST), (("S14", 2.0),), (), [("pre-copy", 204800), ("post-copy", None)]),
+        ((EMPTY,), (("S14", 2.0),), (), [("pre-copy", None)]),
+        ((FULL, LAST), (), (), [("pre-copy", 204800), ("cut-short", None)]),
+    ],
+)
+def test_only_a_whole_round_of_pre_copy_has_a_dirty_rate(rounds, steps, parts, expected):
+    row = replace(ATTEMPT, decision=Decision.ABORTED, rounds=rounds, steps=steps, parts=parts)
+
+    shown = attempt_record(row)["rounds"]
+
+    assert [(each["phase"], each["dirty_bytes_per_s"]) for each in shown] == expected

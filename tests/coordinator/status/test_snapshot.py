@@ -58,7 +58,8 @@ ATTEMPT = [
     "predicted",
 ]
 ROUND = [
-    *("round", "pages", "zero_pages", "wire_bytes", "seconds", "dirty_pages_at_end"),
+    *("round", "phase", "dirty_bytes_per_s"),
+    *("pages", "zero_pages", "wire_bytes", "seconds", "dirty_pages_at_end"),
     *("packed_pages", "delta_pages", "kept_pages", "left_pages", "cpu_s", "throttle"),
     *(
         "resumed",
@@ -259,6 +260,7 @@ def test_active_attempt_shows_live_progress() -> None:
         "round": 0,
         "pages_sent": 40,
         "pages_total": 100,
+        "fraction": 0.0,
         "seconds": 2.0,
     }
     assert (shown["network"], shown["wire_bytes"], shown["outcome"]) == ("migration", 400_000, None)

@@ -139,7 +139,7 @@ async def test_vm_in_post_copy_refuses_operations_and_restarts_if_source_is_lost
         assert running_on(cluster.lab, "sql01") == [row["node"]]
         texts = [event["text"] for event in await cluster.events()]
         assert [text for text in texts if "pages still missing" in text], texts
-        assert (await cluster.wait_ended(number))["outcome"] == "completed"
+        assert (await cluster.wait_ended(number))["outcome"] == "memory-lost"
 
 
 async def test_frozen_source_pauses_the_guest_and_then_costs_its_memory(
@@ -179,7 +179,7 @@ async def test_target_loss_during_post_copy_restarts_the_vm_and_frees_both_nodes
         row = await cluster.wait_online("sql01", 0, not_on="node2", within_s=FAILOVER_S)
         assert row["epoch"] > before["epoch"] + 1
         assert running_on(cluster.lab, "sql01") == [row["node"]]
-        assert (await cluster.wait_ended(number))["outcome"] == "completed"
+        assert (await cluster.wait_ended(number))["outcome"] == "memory-lost"
         other = "node3" if row["node"] == "node1" else "node1"
         record = await cluster.wait_ended(await cluster.migrate("sql01", other, "full"))
         assert record["verified"] is True, "both nodes are free again"

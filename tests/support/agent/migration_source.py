@@ -24,6 +24,7 @@ from agent.migration.postcopy.events import (
     PostcopyConnected,
     PostcopyDisconnected,
     PostcopyServed,
+    ServingProgressed,
     Superseded,
 )
 from agent.migration.precopy import RESUMES_MAX
@@ -192,6 +193,7 @@ EVENTS: list[Event] = [
     SourceFailed(A, "No memory."),
     DiscardBitmapReady(A, PARTS),
     PostcopyConnected(A),
+    ServingProgressed(A, 1, 3),
     PostcopyDisconnected(A, "it broke."),
     PostcopyDisconnected(A, "the target gave up", is_final=True),
     PostcopyServed(A, MUCH),

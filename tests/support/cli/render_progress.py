@@ -22,5 +22,6 @@ def live(step: str, sent: int = 0, round_no: int = 0) -> dict[str, Any]:
         "round": round_no,
         "pages_sent": sent,
         "pages_total": 1000,
+        "fraction": sent / 2000,
         "seconds": 0.5,
     }

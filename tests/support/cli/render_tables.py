@@ -21,6 +21,8 @@ RECORD: dict[str, Any] = {
     "rounds": [
         {
             "round": 0,
+            "phase": "pre-copy",
+            "dirty_bytes_per_s": 83886080.0,
             "pages": 262144,
             "zero_pages": 1024,
             "wire_bytes": 1069547520,

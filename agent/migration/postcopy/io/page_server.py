@@ -100,6 +100,11 @@ class PageServer:
         """Return the pages still to send, or None. Any thread may call it."""
         return self._scheduler.missing
 
+    def progress(self) -> tuple[int, int] | None:
+        """Return the pages sent and those that are left, if known. Any thread may call it."""
+        remaining = self._scheduler.remaining
+        return (self._sent, remaining) if remaining else None
+
     def on_committed(self) -> None:
         """Expect the target to ask for its pages from now on. Any thread may call it."""
         self._committed_at = time.monotonic()

@@ -25,7 +25,12 @@ from agent.migration.dialing import (
 )
 from agent.migration.io import handshake
 from agent.migration.io.load_meter import LoadMeter
-from agent.migration.postcopy.events import PostcopyConnected, PostcopyDisconnected, PostcopyServed
+from agent.migration.postcopy.events import (
+    PostcopyConnected,
+    PostcopyDisconnected,
+    PostcopyServed,
+    ServingProgressed,
+)
 from agent.migration.postcopy.io.final_scan import FinalScan
 from agent.migration.postcopy.io.page_server import CloseReason, PageServer
 from agent.migration.postcopy.io.socket_options import (
@@ -96,7 +101,16 @@ class PostcopySource:
     def on_committed(self) -> None:
         """Expect the target's requests, and emit an event with the connection's current state."""
         self._server.on_committed()
-        asyncio.get_running_loop().call_soon(self._emit_state)
+        loop = asyncio.get_running_loop()
+        loop.call_soon(self._emit_state)
+        loop.call_later(PROGRESS_INTERVAL_S, self._emit_progress)
+
+    def _emit_progress(self) -> None:
+        if self._job.done() or self._stop.is_set():
+            return
+        if (progress := self._server.progress()) is not None:
+            self._feed(ServingProgressed(self.attempt, *progress))
+        asyncio.get_running_loop().call_later(PROGRESS_INTERVAL_S, self._emit_progress)
 
     def _emit_state(self) -> None:
         if not self._stop.is_set():

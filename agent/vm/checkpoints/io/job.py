@@ -44,6 +44,8 @@ class Guest:
     chains: Sequence[Chain]
     write_memory: Callable[[str], Awaitable[None]]
     is_wanted: Callable[[], bool]
+    release: Callable[[], object] = lambda: None
+    """Let the guest go on before the job has ended. Any thread may call it."""
 
 
 class CheckpointJob:
@@ -158,6 +160,8 @@ class CheckpointJob:
             new = await self._read_for_guest()
             if new.revision != job.number:
                 self._is_unchanged = True
+                if self._guest is not None:
+                    self._guest.release()
                 with contextlib.suppress(*ERRORS):
                     await self._remove_new_files()
                 raise
@@ -195,10 +199,20 @@ class CheckpointJob:
 
     async def _create_files(self, old: Tree, new: Tree) -> None:
         if self._job.kind is JobKind.CREATE:
-            await complete_all([self._create_layers(old, new), self._keep_memory(new)])
+            parts = (self._create_layers(old, new), self._keep_memory(new))
+            await complete_all(map(self._release_on_error, parts))
         elif self._job.kind is JobKind.APPLY:
             await self._create_layers(old, new)
             await self._stage_apply(new)
+
+    async def _release_on_error(self, part: Awaitable[None]) -> None:
+        """The job has failed with its first part, although the other may wait for its volume."""
+        try:
+            await part
+        except ERRORS:
+            if self._guest is not None:
+                self._guest.release()
+            raise
 
     async def _create_layers(self, old: Tree, new: Tree) -> None:
         files = self._files

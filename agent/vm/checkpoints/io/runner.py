@@ -12,6 +12,7 @@ from agent.vm.checkpoints.events import (
     CancelChange,
     ChangeCheckpoints,
     CheckpointAction,
+    CheckpointGivenUp,
     CheckpointsChanged,
     FreezeEnded,
     FreezeFileSystems,
@@ -139,7 +140,9 @@ class CheckpointRunner:
         chains = () if vm.disk is None else vm.disk.chains()
         paused = PausedVm(order.vm, order.epoch, order.spec, vm.memory, vm.is_wanted)
         folder = self._storage.folder_for(order.vm, order.spec)
-        return Guest(chains, partial(write_memory, folder, paused), vm.is_wanted)
+        loop = asyncio.get_running_loop()
+        release = partial(loop.call_soon_threadsafe, self._feed, CheckpointGivenUp(order.vm))
+        return Guest(chains, partial(write_memory, folder, paused), vm.is_wanted, release)
 
     async def _remove_memory(self, folder: VmName, ids: tuple[int, ...]) -> None:
         with contextlib.suppress(*ERRORS):  # nothing refers to a leftover

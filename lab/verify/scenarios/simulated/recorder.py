@@ -96,7 +96,7 @@ class HistoryRecorder:
         if view is not None and view["held"]:
             metrics["members"] = float(len(view["members"]))
         attempts = self.cluster.checker.attempts
-        outcomes = {number: row["outcome"] for number, row in attempts.items()}
+        outcomes = {number: final_outcome(row) for number, row in attempts.items()}
         steps = {int(number): (step.value,) for number, step in self.cluster.steps.items()}
         return Observation(metrics, runs, events, outcomes, steps)
 
@@ -133,3 +133,9 @@ class HistoryRecorder:
 
 def _node(worker: SimWorker) -> str:
     return worker.incarnation.rpartition("-")[0]
+
+
+def final_outcome(row: Mapping[str, Any]) -> str | None:
+    """Return the outcome that the API shows for an attempt's stored row."""
+    outcome = AttemptRow.read(dict(row)).final_outcome
+    return None if outcome is None else outcome.value

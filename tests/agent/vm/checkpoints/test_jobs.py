@@ -10,6 +10,7 @@ from agent.vm import save
 from agent.vm.checkpoints.events import (
     CancelChange,
     ChangeCheckpoints,
+    CheckpointGivenUp,
     CheckpointsChanged,
     FreezeEnded,
     FreezeFileSystems,
@@ -50,6 +51,17 @@ def test_checkpoint_is_taken_between_drain_and_resume_and_only_once(vms):
 
     assert resume == SetHolds("vm", 1, Hold.NONE)
     assert jobs.on_order(CREATE, False) == [report]
+
+
+def test_guest_of_a_failed_job_goes_on_during_the_cleanup(vms):
+    jobs = CheckpointJobs(vms)
+    jobs.on_order(CREATE, False)
+    jobs.on_pause(GuestPaused("vm", 5, 0.0))
+
+    assert jobs.on_given_up(CheckpointGivenUp("vm")) == [SetHolds("vm", 1, Hold.NONE)]
+    assert save.on_order(vms, SaveVm(*HEAD), False) == []
+    [report] = jobs.on_changed(CheckpointsChanged("vm", Tree(0), "it is full"))
+    assert report.reason == "it is full"
 
 
 def test_guest_that_a_user_has_paused_stays_paused(vms):

@@ -80,10 +80,10 @@ public abstract class MoveClusterVirtualMachineRoleBody : MoveCmdlet
     void Migrate(string vm)
     {
         var attempt = Follow(Api.Post($"/vms/{vm}/migrate", new { to = Target }).Long("attempt"));
-        if (HasEnded(attempt) && attempt.Str("outcome") != "completed")
-            throw MigrationFailure(attempt);
         if (attempt.Str("memory_lost") is { Length: > 0 } cause)
             throw new HvlabException("memory-lost", $"{vm} lost its memory after the switchover: {cause}", target: vm);
+        if (HasEnded(attempt) && attempt.Str("outcome") != "completed")
+            throw MigrationFailure(attempt);
         var row = Connection.Groups.Fetch(vm);
         if (!HasEnded(attempt))
         {
@@ -108,9 +108,7 @@ public abstract class MoveClusterVirtualMachineRoleBody : MoveCmdlet
         () => Api.Get($"/attempts/{number}"),
         attempt =>
         {
-            var (sent, total) = (attempt["live"]?.Long("pages_sent"), attempt["live"]?.Long("pages_total"));
-            // Rounds of dirty pages follow the first copy, so copying alone never reaches 100 %.
-            var percent = total > 0 ? (int)Math.Min(95, 90 * sent.Value / total.Value) : 0;
+            var percent = (int)(100 * (attempt["live"]?.Double("fraction") ?? 0));
             Progress(Title(attempt), attempt.Str("state") ?? "Ending", HasEnded(attempt) ? 100 : percent);
             return HasEnded(attempt);
         },

@@ -193,9 +193,8 @@ public abstract class MoveVMBody : MoveToNodeCmdlet
         var number = vm.Api.Post($"/vms/{name}/migrate", new { to = target, storage, disk_paths }).Long("attempt");
         var attempt = operation.Follow(vm.Api, () => vm.Api.Get($"/attempts/{number}"), row =>
         {
-            var (sent, total) = (row["live"].Long("pages_sent"), row["live"].Long("pages_total"));
             if (storage != null && row.Str("state") == "Queued") operation.ShowCopied(vm.Refresh()["storage_move"]);
-            else operation.Progress(row.Str("state") == "Queued" ? "Queued" : "Migrating", total == 0 ? -1 : (int)Math.Min(99, 100 * sent / total));
+            else operation.Progress(row.Str("state") == "Queued" ? "Queued" : "Migrating", row["live"] == null ? -1 : (int)(100 * row["live"].Double("fraction")));
             return row["outcome"] != null && row["live"] == null;
         }, $"/attempts/{number}/cancel");
         Operation.RequireCompleted(attempt, "migration-failed", $"The live migration of VM {name}", vm);
