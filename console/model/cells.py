@@ -36,6 +36,8 @@ KIND_ICONS = {
 CUT_OFF = "Cut off"
 """In place of Joining, for a node that cannot exchange heartbeats with every member."""
 
+WITHOUT_STORAGE = "Online without storage"
+
 _TONES = {
     GOOD: ("Up", "Online", "Success", "Held", "direct", "completed"),
     WARN: (
@@ -48,6 +50,7 @@ _TONES = {
         "redirected",
         "Isolated",
         CUT_OFF,
+        WITHOUT_STORAGE,
         "Unmonitored",
     ),
     BAD: (
@@ -154,6 +157,8 @@ def vm_state(state: ClusterState, name: str) -> str:
         return "Paused-Critical"
     if shown == "Online" and name in state.paused:
         return "Paused"
+    if shown == "Online" and name in state.without_storage:
+        return WITHOUT_STORAGE
     return "Saved" if shown == "Offline" and name in state.saved else shown
 
 

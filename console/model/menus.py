@@ -228,7 +228,7 @@ def _role_entries(name: str) -> Iterator[Entry]:
 def migration(state: ClusterState, target: Target) -> Iterator[Entry]:
     is_active = any(str(row["attempt"]) == target.name for row in state.migrating.values())
     record = state.attempts.get(int(target.name)) if is_active else None
-    if is_active and not (record and record["outcome"]):
+    if is_active and (record is None or record["decision"] == "open"):
         yield request("Cancel", "POST", path("attempts", target.name, "cancel"), icon="close")
 
 

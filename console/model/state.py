@@ -44,6 +44,7 @@ class ClusterState:
         """The running or queued migration of each VM."""
 
         self.waits: dict[str, str] = {}
+        self.without_storage: frozenset[str] = frozenset()
         self.saved: frozenset[str] = frozenset()
         self.paused: frozenset[str] = frozenset()
         self.paused_critical: frozenset[str] = frozenset()
@@ -141,6 +142,7 @@ class ClusterState:
         self.migrating = {row["vm"]: row for row in status["migrations"]}
         self.waits = {row["group"]: row["reason"] for row in status["waits"]}
         self.local = frozenset(status["not_highly_available"])
+        self.without_storage = frozenset(status["without_storage"])
         self.saved = frozenset(status["saved"])
         self.paused = frozenset(status.get("paused", ()))
         self.paused_critical = frozenset(status.get("paused_critical", ()))

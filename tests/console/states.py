@@ -21,7 +21,15 @@ def status(nodes=("Up", "Up", "Up"), vms=("Online",), **fields):
         for number, state in enumerate(vms, start=1)
     ]
     names = [group["name"] for group in groups]
-    empty = ("networks", "volumes", "waits", "followers", "out_of_space", "available")
+    empty = (
+        "networks",
+        "volumes",
+        "waits",
+        "followers",
+        "out_of_space",
+        "available",
+        "without_storage",
+    )
     return {
         "cluster": "C1",
         "cluster_id": "1",
@@ -65,6 +73,7 @@ def attempt(number=1, outcome=None, sent=50):
     return {
         **migration(number),
         "outcome": outcome,
+        "decision": {None: "open", "completed": "committed"}.get(outcome, "aborted"),
         "reason": "",
         "rounds": [],
         "total_s": outcome and 2.0,

@@ -24,6 +24,7 @@ def status(snapshot: StatusSnapshot) -> Data:
         **_activity(snapshot),
         "saved": list(snapshot.saved),
         "not_highly_available": list(snapshot.table.names(vm_table.LOCAL)),
+        "without_storage": _without_storage(snapshot),
         "powered_off": list(snapshot.table.names(vm_table.POWERED_OFF)),
         "paused": list(snapshot.table.names(vm_table.PAUSED)),
         "paused_critical": list(snapshot.table.names(vm_table.PAUSED_CRITICAL)),
@@ -32,6 +33,13 @@ def status(snapshot: StatusSnapshot) -> Data:
 
 def summary(snapshot: StatusSnapshot) -> Data:
     return {**snapshot.summary, **_activity(snapshot)}
+
+
+def _without_storage(snapshot: StatusSnapshot) -> list[str]:
+    cache = snapshot.state.cache
+    users = cache.vm_index.live_by_volume
+    lost = (row.volume for row in cache.disks.values() if row.volume and not row.is_served)
+    return sorted({name for volume in lost if volume in users for name in users[volume]})
 
 
 def _critical_pauses(snapshot: StatusSnapshot) -> list[Data]:

@@ -108,6 +108,7 @@ class Status(_StatusFields, Answered):
     not_highly_available: list[str] = Field(
         description="groups whose VMs cannot fail over, because their files are local"
     )
+    without_storage: list[str] = Field(description="running VMs with a volume that is offline")
     powered_off: list[str] = Field(description="VMs whose guests have powered themselves off")
     paused: list[str] = Field(description="VMs that a user has paused")
     paused_critical: list[str] = Field(description="VMs that are paused until their disks respond")
