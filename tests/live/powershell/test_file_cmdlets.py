@@ -381,3 +381,39 @@ def test_placeholder_that_cannot_be_created_is_reported(ps, lab):
     _, _, err = lab.run("shell", "-Command", rf"Test-Path {V1}\blocked\a.vhd")
 
     assert rf"{V1}\blocked\a.vhd exists in the lab" in err
+
+
+def test_script_finds_its_own_files_in_any_case(ps, tmp_path):
+    files = {
+        "project/Tools/Public/Get-Answer.ps1": "function Get-Answer { 42 }",
+        "project/Tools/Tools.psm1": r"gci $PSScriptRoot\public\*.ps1 | % { . $_.FullName }",
+        "project/Data/Names.txt": "first\n",
+        "project/Data/both.txt": "lower",
+        "project/Data/BOTH.txt": "upper",
+        "Outside.txt": "",
+        "project/Tests/main.ps1": r"""
+            Import-Module $PSScriptRoot\..\tools\TOOLS.psm1
+            Add-Content $PSScriptRoot\..\data\names.txt second
+            Push-Location $PSScriptRoot\..\DATA; $listed = /bin/ls; Pop-Location
+            @{
+                Answer = Get-Answer
+                Text = [IO.File]::ReadAllText("$PSScriptRoot\..\data\NAMES.txt")
+                Listed = $listed
+                Exact = "$(Get-Content $PSScriptRoot\..\data\both.txt)"
+                Ambiguous = Test-Path $PSScriptRoot\..\data\Both.txt
+                Outside = Test-Path $PSScriptRoot\..\..\outside.txt
+            }
+            Remove-Module Tools""",
+    }
+    for name, text in files.items():
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(text)
+
+    found = ps.one(f"& '{tmp_path}/project/Tests/main.ps1'")
+
+    assert found["Answer"] == 42
+    assert found["Text"] == "first\nsecond\n"
+    assert sorted(found["Listed"]) == ["BOTH.txt", "Names.txt", "both.txt"]
+    assert found["Exact"] == "lower"
+    assert found["Ambiguous"] is False
+    assert found["Outside"] is False

@@ -64,6 +64,7 @@ static class Boundary
     /// <summary>A program starts in the current location, and its chdir cannot be replaced.</summary>
     static void CorrectCase(PathInfo location)
     {
+        if (location.Drive is { Root: "/" } linux) linux.CurrentLocation = ScriptFolders.Find(location.ProviderPath).TrimStart('/');
         if (location.Drive is not { Name: "C" } drive || drive.Root != SystemDrive.Current) return;
         drive.CurrentLocation = SystemDrive.ToWindows(SystemDrive.ToReal(location.ProviderPath))[3..].Replace('\\', '/');
     }

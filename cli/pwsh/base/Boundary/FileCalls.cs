@@ -101,6 +101,7 @@ public static partial class FileCalls
         var descriptor = Call(real, all, path);
         lock (opened) opened[(int)descriptor] = file;
         if (!isUnfiltered) lastOpened = file;
+        if ((int)descriptor >= 0 && (flags & AccessMode) == 0 && !SystemDrive.Contains(file)) ScriptFolders.NoteRead(file);
         return descriptor;
     }
 
@@ -167,15 +168,20 @@ public static partial class FileCalls
     {
         var typed = Text(argument);
         var path = SystemDrive.Expand(typed);
-        if (!SystemDrive.Contains(path)) return WithSlashes(path);
+        if (!SystemDrive.Contains(path)) return OffDrive(path);
         // Every runspace looks at the root when it starts, which must not cost a request.
         if (IsFiltered(path) && (listsFolder || path.TrimEnd('/') != SystemDrive.Current)) Tell(() => Filter.Refresh(SystemDrive.ToWindows(path)));
         return SystemDrive.Find(path, followsLink);
     }
 
     /// <summary>As for cmdlets, "$PSScriptRoot\a.txt" is a file in that folder, unless one has that very name.</summary>
-    static string WithSlashes(string path) =>
-        path.Contains('\\') && !Exists(path) && path.Replace('\\', '/') is var other && Exists(Path.GetDirectoryName(other)) ? other : null;
+    static string OffDrive(string path)
+    {
+        var hasBackslashes = path.Contains('\\');
+        if (hasBackslashes && Exists(path)) return null;
+        var found = ScriptFolders.Find(path.Replace('\\', '/'));
+        return found == path || hasBackslashes && !Exists(Path.GetDirectoryName(found)) ? null : found;
+    }
 
     /// <summary>Call the real function, with each path that is not null in place of the argument at its position.</summary>
     static nint Call(Function real, nint[] all, string first = null, string second = null)
