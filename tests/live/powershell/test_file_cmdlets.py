@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from lab.deploy.worker_probe import workers
 from tests.support import real_disks
 from tests.support.needs import needs_program
 from tests.support.pwsh import PowerShell, needs_pwsh
@@ -417,3 +418,31 @@ def test_script_finds_its_own_files_in_any_case(ps, tmp_path):
     assert found["Exact"] == "lower"
     assert found["Ambiguous"] is False
     assert found["Outside"] is False
+
+
+def test_export_whose_vm_fails_leaves_no_checkpoint(ps, lab):
+    options = (
+        "--volume",
+        "Volume1",
+        "--memory",
+        "32MiB",
+        "--node",
+        "node1",
+        "--workload",
+        "uniform:rate=100kB/s",
+    )
+    lab.data("vm", "create", "victim", *options)
+    (probe,) = workers(lab.home.lab("files"), "victim")
+    probe.close()
+
+    result = ps.run(
+        rf"""$job = Export-VM victim C:\Victims -AsJob
+        do {{ $vm = Invoke-RestMethod {lab.api}/api/v1/vms/victim -NoProxy }}
+        while ($job.State -eq 'Running' -and $vm.checkpoint_job -ne 'export')
+        [Diagnostics.Process]::GetProcessById({probe.process.pid}).Kill()
+        $job | Receive-Job -Wait"""
+    )
+
+    assert result.warnings == []
+    assert ps("Get-VMSnapshot victim") == []
+    ps("Stop-VM victim -TurnOff -Force")

@@ -48,6 +48,11 @@ static class Transfer
 
 public abstract class ExportVMBody : VMOperationCmdlet
 {
+    const long FailoverWaitMs = 60_000;
+
+    /// <summary>The refusals of a checkpoint's deletion that end when the VM and its volume have a node again.</summary>
+    static readonly string[] FailoverCodes = ["vm-pending", "vm-busy", "source-unreachable", "volume-not-reached", "volume-offline"];
+
     public string Path { get; set; }
     public CaptureLiveState? CaptureLiveState { get; set; }
 
@@ -83,9 +88,24 @@ public abstract class ExportVMBody : VMOperationCmdlet
         try { Checkpoints.Follow(operation, vm, vm.Api.Post($"/vms/{name}/checkpoints/{checkpoint.Id}/export", new { folder })); }
         finally
         {
-            void Delete() => Checkpoints.Follow(operation, vm, vm.Api.Delete($"/vms/{name}/checkpoints/{checkpoint.Id}"));
+            void Delete() => Checkpoints.Follow(operation, vm, StartDeletion(operation, vm.Api, name, checkpoint));
             if (Changes.Undo(mark, Delete) is { } error) operation.Warn($"VM {name} still has the checkpoint '{checkpoint.Name}': {error.Message}");
         }
+    }
+
+    /// <summary>If a node's death has ended the export, the VM is failing over, and the deletion must wait for that.</summary>
+    static JsonNode StartDeletion(Operation operation, Api api, string name, VMSnapshot checkpoint)
+    {
+        var deadlineMs = Environment.TickCount64 + FailoverWaitMs;
+        JsonNode started = null;
+        bool TryStart()
+        {
+            try { started = api.Delete($"/vms/{name}/checkpoints/{checkpoint.Id}"); }
+            catch (HvlabException error) when (FailoverCodes.Contains(error.Code) && Environment.TickCount64 < deadlineMs) { }
+            return started != null;
+        }
+        if (!TryStart()) operation.Wait(TryStart);
+        return started;
     }
 }
 
