@@ -168,9 +168,9 @@ class Volume:
     state: Literal["direct", "redirected", "maintenance", "offline", "unknown"]
     owner: str | None
     path: str
-    access: Mapping[str, Literal["direct", "redirected", "queued", "maintenance", "offline"]] = (
-        field(default_factory=dict, compare=False)
-    )
+    access: Mapping[
+        str, Literal["direct", "redirected", "queued", "maintenance", "offline", "unknown"]
+    ] = field(default_factory=dict, compare=False)
     """By node. One without a path to the SAN is `redirected`, although `state` is `direct`."""
 
     networks: Mapping[str, str] = field(default_factory=dict, compare=False)

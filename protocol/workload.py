@@ -49,6 +49,21 @@ _RATE_MIN_BYTES_PER_S = 1
 _LINUX_BOOT_BYTES = 100 << 20
 _BLOCKS = {"ledger": ("entry", 512), "database": ("page", 4096)}
 _BLOCK_BYTES_MAX = 64 * 1024
+_RATES_BYTES_PER_S = {
+    "idle": 0,
+    "trace": 0,
+    "uniform": 20_000_000,
+    "hotspot": 50_000_000,
+    "sweep": 50_000_000,
+    "wave": 50_000_000,
+    "zipf": 50_000_000,
+    "hotcold": 201_000_000,
+    "gc": 100_000_000,
+    "flush": 100_000_000,
+    "records": 50_000_000,
+    "service": 81_920_000,
+}
+_OPERATIONS_PER_S = {"ledger": 200, "database": 200}
 
 
 def parse_workload(text: str) -> Workload:
@@ -190,6 +205,15 @@ def block_bytes(workload: Workload) -> int:
         return 0
     part = workload.parts[-1]
     return part.block_bytes or _BLOCKS[part.name][1]
+
+
+def rate_bytes_per_s(workload: Workload) -> int:
+    """Return the rate at which one part of a workload is to write: its own, or the default."""
+    if workload.rate_bytes_per_s:
+        return workload.rate_bytes_per_s
+    if workload.name in _OPERATIONS_PER_S:
+        return _OPERATIONS_PER_S[workload.name] * block_bytes(workload)
+    return _RATES_BYTES_PER_S[workload.name]
 
 
 def uses_disk(workload: Workload) -> bool:

@@ -11,7 +11,6 @@ from agent.guests.pages import MAGIC, PAGE_WORDS, DirtyFlags, Pages, advance_sta
 from agent.guests.workloads import (
     Guest,
     InvalidRegisters,
-    rate_bytes_per_s,
     unit_bytes,
     validate_workload,
     working_set_pages,
@@ -33,7 +32,6 @@ __all__ = (
     "advance_state",
     "check_wave",
     "create_guest",
-    "rate_bytes_per_s",
     "splitmix64",
     "unit_bytes",
     "validate_workload",

@@ -1,10 +1,10 @@
 """Runs a guest, or one part of a combined guest, at its workload's rate."""
 
 from agent.guests.replay import Replay
-from agent.guests.workloads import Guest, rate_bytes_per_s, unit_bytes
+from agent.guests.workloads import Guest, unit_bytes
 from protocol.names import PAGE_BYTES, Workload
 from protocol.traces.trace import MICROSECONDS
-from protocol.workload import DISK_WORKLOADS
+from protocol.workload import DISK_WORKLOADS, rate_bytes_per_s
 
 SLEEP_MIN_S = 0.001
 SLEEP_MAX_S = 0.01

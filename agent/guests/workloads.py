@@ -13,22 +13,6 @@ from protocol.workload import (
     block_bytes,
 )
 
-_RATES_BYTES_PER_S = {
-    "idle": 0,
-    "trace": 0,
-    "uniform": 20_000_000,
-    "hotspot": 50_000_000,
-    "sweep": 50_000_000,
-    "wave": 50_000_000,
-    "zipf": 50_000_000,
-    "hotcold": 201_000_000,
-    "gc": 100_000_000,
-    "flush": 100_000_000,
-    "records": 50_000_000,
-    "service": 81_920_000,
-}
-_OPERATIONS_PER_S = {"ledger": 200, "database": 200}
-
 DISK_GUEST_PAGES_MIN = 256
 """A disk guest needs pages for its request buffers and for its private state."""
 
@@ -60,14 +44,6 @@ class InvalidRegisters(ClusterError):
 def unit_bytes(workload: Workload) -> int:
     """Return the bytes written by one unit of work."""
     return block_bytes(workload) or PAGE_BYTES
-
-
-def rate_bytes_per_s(workload: Workload) -> int:
-    if workload.rate_bytes_per_s:
-        return workload.rate_bytes_per_s
-    if workload.name in _OPERATIONS_PER_S:
-        return _OPERATIONS_PER_S[workload.name] * unit_bytes(workload)
-    return _RATES_BYTES_PER_S[workload.name]
 
 
 def working_set_pages(workload: Workload, pages: int) -> int:

@@ -327,6 +327,8 @@ def _node(scene: PictureData, node: Node, vms: Sequence[GroupInStatus]) -> Marku
         facts.append("waits for quorum" if is_waiting else "not connected")
     elif (node["silent_s"] or 0) >= SILENT_S:
         facts.append(f"silent for {node['silent_s']:.0f} s")
+    elif node["lease_s"] is None:
+        facts.append("lease not reported yet")
     elif not node["lease_s"]:
         facts.append("no lease")
     elif len(scene.nodes) <= COMPACT_NODES:

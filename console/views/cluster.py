@@ -67,6 +67,8 @@ def root(state: ClusterState, target: Target) -> Pane:
 
 def _cluster_row(state: ClusterState, row: Data) -> Row:
     status = toned("Online", GOOD) if row["has_quorum"] else toned("No quorum", BAD)
+    if row["has_quorum"] is None:
+        status = toned("Unknown", MUTED)
     nodes = ", ".join(node["name"] for node in row["nodes"])
     target = targets.CLUSTER if row["name"] == state.cluster else None
     return Row(row["name"], (named("cluster", row["name"]), status, nodes), target)

@@ -107,12 +107,17 @@ def node_facts(state: CoreState, name: NodeName) -> NodeFacts:
     row, agent = state.cache.nodes[name], state.agents.by_node(name)
     memory_bytes = node_memory_bytes(state, name)
     endpoint = None if agent is None else agent.hello.endpoint
+    # A follower's agents are assumed from the rows, and have reported nothing.
+    reporter = None if state.is_mirror else agent
+    hello = None if reporter is None else reporter.hello
+    line = _line(state, row, _votes(state))
+    has_joined = agent is not None and _has_joined(state, agent)
     personality = release_of(state, name)
     mac_minimum, mac_maximum = mac_range(row)
     drain = row.drain if row.paused else None
     is_returning = row.drain is not None and bool(row.drain.failback)
     return {
-        **_line(state, row, _votes(state)),
+        **line,
         "quarantined_until": state.to_wall(row.quarantined_until),
         "dropouts": len(dropouts.recent_dropouts(state, row)),
         "id": row.id,
@@ -136,21 +141,27 @@ def node_facts(state: CoreState, name: NodeName) -> NodeFacts:
         "paused": row.paused,
         "validation": {"report": row.validation, "result": row.approval} if row.approval else None,
         "migration_rate_bytes_per_s": row.migration_rate_bytes_per_s,
-        "connected": agent is not None and agent.welcomed,
-        "joined": agent is not None and _has_joined(state, agent),
+        "connected": reporter is not None and reporter.welcomed,
+        "joined": None if line["state"] == NodeState.UNKNOWN.value else has_joined,
         "incarnation": None if agent is None else agent.incarnation,
         "memory_bytes": memory_bytes,
         "memory_free_bytes": max(0, free_bytes(state, name)),
-        "memory_kept_bytes": None if agent is None else sum(agent.cached_images.values()),
-        "lease_s": None if agent is None else agent.lease_s,
-        "silent_s": None if agent is None else max(0.0, state.now - agent.heard_at),
-        "disk_io": disk_io.of_node(state, agent),
-        "tracker": None if agent is None else agent.hello.tracker,
-        "processor": None if agent is None else processor_data(agent.hello.processor),
-        "linux_guests": None if agent is None else agent.hello.linux_problem == "",
-        "linux_problem": None if agent is None else agent.hello.linux_problem or None,
+        "memory_kept_bytes": None if reporter is None else sum(reporter.cached_images.values()),
+        "lease_s": None if reporter is None else _lease_s(reporter),
+        "silent_s": None if reporter is None else max(0.0, state.now - reporter.heard_at),
+        "disk_io": disk_io.of_node(state, reporter),
+        "tracker": None if hello is None else hello.tracker,
+        "processor": None if hello is None else processor_data(hello.processor),
+        "linux_guests": None if hello is None else hello.linux_problem == "",
+        "linux_problem": None if hello is None else hello.linux_problem or None,
         "addresses": {} if endpoint is None else dict(endpoint.addresses),
     }
+
+
+def _lease_s(agent: Agent) -> float | None:
+    """A node that has just connected may hold a lease that it has not reported yet."""
+    is_unreported = agent.welcomed and not agent.has_reported
+    return None if is_unreported else agent.lease_s
 
 
 def _has_joined(state: CoreState, agent: Agent) -> bool:

@@ -214,7 +214,7 @@ class StatusSnapshot:
     @cached_property
     def node_facts(self) -> tuple[NodeFacts, ...]:
         """The nodes without their lists of VMs and routes."""
-        return tuple(self._node_facts(name) for name in self.node_names)
+        return tuple(nodes.node_facts(self.state, name) for name in self.node_names)
 
     @cached_property
     def nodes(self) -> tuple[Node, ...]:
@@ -223,11 +223,7 @@ class StatusSnapshot:
     def node(self, name: str) -> Node | None:
         if name not in self.state.cache.nodes:
             return None
-        return nodes.with_lists(self.state, self._node_facts(NodeName(name)))
-
-    def _node_facts(self, name: NodeName) -> NodeFacts:
-        facts = nodes.node_facts(self.state, name)
-        return facts | {"connected": False, "silent_s": None} if self._following else facts
+        return nodes.with_lists(self.state, nodes.node_facts(self.state, NodeName(name)))
 
     @cached_property
     def _node_states(self) -> list[NodeLine]:

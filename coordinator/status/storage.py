@@ -3,6 +3,7 @@
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from coordinator.connectivity.agents import Agent
 from coordinator.quorum.arbitration import holders
 from coordinator.status import disk_io
 from coordinator.storage.disks import fencing, offline, queries
@@ -29,6 +30,7 @@ DISK_CONTENTS = {
 }
 """The API's `content` of a disk. Clients depend on these strings."""
 
+UNKNOWN_ACCESS = "unknown"
 
 Data = dict[str, Any]
 
@@ -190,26 +192,17 @@ def _volume(state: CoreState, row: DiskRow) -> Data:
     owner = state.agents.by_incarnation(row.owner, row.owner_incarnation)
     at_owner = queries.volume_status_of(owner, row.id)
     members = queries.members(state)
-    nodes: list[Data] = []
-    for agent in members:
-        access = queries.volume_status_of(agent, row.id)
-        current = access is not None and access.epoch == row.epoch
-        nodes.append(
-            {
-                "node": agent.node,
-                "access": access.access.value if access and current else _access_before_report(row),
-                "reason": access.reason if access and current else "",
-                "network": disk_io.network_to_owner(state, agent, row.id),
-                "disk_io": disk_io.of_volume(state, [agent], row.id),
-            }
-        )
+    view = state.committed_view
+    has_all_members = view is not None and len(members) == len(view.members)
+    # An owner that has not mounted the volume reports no sizes.
+    mounted = at_owner if at_owner and at_owner.size_bytes else None
     return {
         **_volume_summary(state, row),
         "disk": row.name,
         "disk_id": row.id,
         "epoch": row.epoch,
-        "size_bytes": at_owner.size_bytes if at_owner else row.size_bytes,
-        "free_bytes": reserve.free_bytes(state, row, at_owner) if at_owner else None,
+        "size_bytes": mounted.size_bytes if mounted else row.size_bytes,
+        "free_bytes": reserve.free_bytes(state, row, mounted) if mounted else None,
         "redirected": row.redirected,
         "maintenance": row.maintenance,
         "vms": list(queries.users_of(state, row.volume)),
@@ -217,10 +210,24 @@ def _volume(state: CoreState, row: DiskRow) -> Data:
         "guid": ids.guid(state.cache, "disk", row.id),
         "resource_state": disk_resource_state(state, row).value,
         "fault_state": _fault_state(state, row),
-        "nodes": [{**node, **_windows_access(row, node["access"])} for node in nodes],
-        "disk_io": disk_io.of_volume(state, members, row.id),
+        "nodes": [_volume_on_node(state, row, agent) for agent in members],
+        "disk_io": disk_io.of_volume(state, members, row.id) if has_all_members else None,
         "moving_to": _moving_to(state, row),
         "reason": row.reason,
+    }
+
+
+def _volume_on_node(state: CoreState, row: DiskRow, agent: Agent) -> Data:
+    status = queries.volume_status_of(agent, row.id)
+    current = status if status is not None and status.epoch == row.epoch else None
+    access = _access_before_report(row, agent) if current is None else current.access.value
+    return {
+        "node": agent.node,
+        "access": access,
+        "reason": "" if current is None else current.reason,
+        "network": disk_io.network_to_owner(state, agent, row.id),
+        "disk_io": disk_io.of_volume(state, [agent], row.id),
+        **_windows_access(row, access),
     }
 
 
@@ -265,18 +272,22 @@ def _windows_access(row: DiskRow, access: str) -> Data:
         if row.redirected
         else "BlockRedirected",
         VolumeAccess.QUEUED.value: "Paused",
+        UNKNOWN_ACCESS: "Unknown",
     }
     lacks_path = is_redirected and not row.redirected
+    block_reason = "NoDiskConnectivity" if lacks_path else "NotBlockRedirected"
     return {
         "state_info": shown.get(access, "Unavailable"),
         "file_system_reason": "UserRequest" if row.redirected else "NotFileSystemRedirected",
-        "block_reason": "NoDiskConnectivity" if lacks_path else "NotBlockRedirected",
+        "block_reason": None if access == UNKNOWN_ACCESS else block_reason,
     }
 
 
-def _access_before_report(row: DiskRow) -> str:
-    access = VolumeAccess.QUEUED if row.is_served else VolumeAccess.OFFLINE
-    return str(access.value)
+def _access_before_report(row: DiskRow, agent: Agent) -> str:
+    """A node that has reported on its storage, but not on this owner, has yet to reach it."""
+    if not row.is_served:
+        return str(VolumeAccess.OFFLINE.value)
+    return UNKNOWN_ACCESS if agent.storage is None else str(VolumeAccess.QUEUED.value)
 
 
 def vm_disks(state: CoreState, vm: VmRow) -> list[VmDisk]:

@@ -42,7 +42,9 @@ class VmActivity(NamedTuple):
     state: ResourceState
     steps: int | None
     dirty_bytes_per_s: float | None
-    running: bool = False
+    running: bool | None = False
+    """None if the VM may run, but this coordinator has no current report of it."""
+
     holds: Hold = Hold.NONE
     guest: GuestReport | None = None
     pause_reason: str = ""
@@ -56,7 +58,9 @@ def vm_activity(state: CoreState, row: VmRow) -> VmActivity:
     shown = vm_state(state, row)
     steps = state.guest_steps(row)
     if report is None or report.epoch != row.epoch or shown is ResourceState.UNKNOWN:
-        return VmActivity(shown, steps, dirty_bytes_per_s=None if row.live else 0.0)
+        if row.live:
+            return VmActivity(shown, steps, dirty_bytes_per_s=None, running=None)
+        return VmActivity(shown, steps, dirty_bytes_per_s=0.0)
     reports_rate = row.spec.guest is None  # a Linux guest's writes are tracked only on request
     lost = report.lost_volume and f"node {row.owner} cannot reach {report.lost_volume}"
     source = report.awaited_source
@@ -91,7 +95,8 @@ def vm_data(
     contact, report = _guest_contact(row, power_state, now.guest)
     exchanged = report if row.settings.data_exchange_service else NO_CONTACT
     started_at = row.started_at if row.live else None
-    is_unreachable = row.live and not state.agents.by_incarnation(row.owner, row.owner_incarnation)
+    owner = state.agents.by_incarnation(row.owner, row.owner_incarnation)
+    is_unreachable = row.live and (owner is None or state.is_mirror)
     is_known = now.state is not ResourceState.UNKNOWN and not is_unreachable
     return {
         # The first fields have a fixed order, so some of `stored` are named here too.

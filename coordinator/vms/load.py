@@ -9,6 +9,7 @@ from coordinator.txn.state import CoreState
 from protocol.messages import VmReport
 from protocol.names import Hold
 from protocol.vm_settings.adapter_list import has_frames
+from protocol.workload import PASSIVE_WORKLOADS, rate_bytes_per_s
 
 BYTES_PER_PROCESSOR_S = 200e6
 """The rate of memory writes at which a synthetic guest's only thread counts as fully busy."""
@@ -38,8 +39,16 @@ def busy_processors(state: CoreState, vm: VmRow) -> float | None:
         return vm.settings.processor_count * percent / 100
     if vm.spec.guest is not None:
         return None
+    return min(limit, _written_bytes_per_s(state, vm) / BYTES_PER_PROCESSOR_S)
+
+
+def _written_bytes_per_s(state: CoreState, vm: VmRow) -> float:
+    """A guest that has just started or arrived has no measured rate, so its workload's counts."""
     report = _report(state, vm)
-    return 0.0 if report is None else min(limit, report.dirty_bytes_per_s / BYTES_PER_PROCESSOR_S)
+    if report is not None and report.steps:
+        return report.dirty_bytes_per_s
+    parts = vm.spec.workload.parts
+    return sum(rate_bytes_per_s(part) for part in parts if part.name not in PASSIVE_WORKLOADS)
 
 
 def sent_bytes_per_s(state: CoreState, vm: VmRow) -> int | None:

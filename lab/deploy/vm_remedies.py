@@ -109,7 +109,7 @@ def _disks(vm: EditedVm) -> Remedy | None:
 def _node(vm: EditedVm) -> Remedy | None:
     if vm.wanted.node in (None, vm.row["node"]):
         return None
-    words = "migrate" if vm.row["running"] else "group move"
+    words = "group move" if vm.row["running"] is False else "migrate"
     return Remedy("up moves no VM", [hvlab(words, vm.name, "--to", vm.wanted.node)])
 
 

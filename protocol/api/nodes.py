@@ -71,8 +71,10 @@ class NodeFacts(NodeLine, HostSettings):
     ]
     migration_slots: Annotated[int, "how many live migrations it may take part in"]
     migration_rate_bytes_per_s: Annotated[int, "limit for all of the node's migrations; 0 for none"]
-    joined: Annotated[bool, "it has finished joining since it started, also if Paused"]
-    connected: bool
+    joined: Annotated[
+        bool | None, "it has finished joining since it started, also if Paused; null if not known"
+    ]
+    connected: Annotated[bool, "it has a link to this coordinator"]
     incarnation: str | None
     memory_bytes: int
     vm_path: Annotated[str, "where New-VM puts a VM by default; empty for local storage"]
@@ -85,7 +87,7 @@ class NodeFacts(NodeLine, HostSettings):
         "cached memory images of VMs that left, evicted when VMs need the space; "
         "null if it is not connected",
     ]
-    lease_s: float | None
+    lease_s: Annotated[float | None, "time left on its lease; null if not known"]
     silent_s: Annotated[
         float | None, "time since the node last reported; null if it is not connected"
     ]
@@ -96,10 +98,10 @@ class NodeFacts(NodeLine, HostSettings):
     linux_problem: Annotated[str | None, "what it lacks for them, and the remedy"]
     personality: Annotated[str, Personality, "its own release, which may exceed the cluster's"]
     release: WindowsRelease
-    addresses: dict[str, str]
+    addresses: Annotated[dict[str, str], "by network; none while it is not connected"]
 
 
 class Node(NodeFacts):
     vms: list[str]
     running_vms: Annotated[list[str], "those of `vms` that may still be running on it"]
-    routes: list[Route]
+    routes: Annotated[list[Route], "as it reports them; none while it is not connected"]

@@ -245,6 +245,13 @@ class CoreClient:
         refusal = Declined(code, message, unknown_name=unknown_name)
         return self._check_leads() or refusal_reply(refusal)
 
+    def reported(self, data: object) -> Reply:
+        """Answer with what only the nodes' reports tell. Those go to the leader."""
+        snapshot = self.snapshot
+        if snapshot.state.is_mirror and snapshot.overview["leader"] is not None:
+            return error(ErrorCode.NOT_LEADER, snapshot.waiting)
+        return Reply(HTTPStatus.OK, data)
+
     def _check_leads(self) -> Reply | None:
         """Return 503 if this coordinator is not leading: what it lacks may exist all the same."""
         waiting = self.snapshot.waiting

@@ -7,7 +7,7 @@ from pydantic import Field
 from coordinator.io.api.core_client import CoreClient, is_success
 from coordinator.io.api.derived_models import DERIVED
 from coordinator.io.api.models import Answered, Body, DryRunQuery
-from coordinator.io.api.route import CONFLICT, OK, Call, Reply, route
+from coordinator.io.api.route import CONFLICT, MISDIRECTED, OK, Call, Reply, route
 from coordinator.membership.installations import SetInstallation
 from coordinator.membership.io.schemas import Cluster
 from coordinator.membership.upgrades import UpdateFunctionalLevel, UpdateVmVersion
@@ -67,12 +67,12 @@ class InstallationHandlers:
     def __init__(self, core: CoreClient) -> None:
         self._core = core
 
-    @route("GET", "/installations", list[Installation])
+    @route("GET", "/installations", list[Installation], errors=(MISDIRECTED,))
     async def installations(self, call: Call) -> Reply:
         """List the installation settings of connected nodes."""
-        return Reply(OK, self._core.snapshot.installations)
+        return self._core.reported(self._core.snapshot.installations)
 
-    @route("GET", "/nodes/{node}/installation", Installation)
+    @route("GET", "/nodes/{node}/installation", Installation, errors=(MISDIRECTED,))
     async def installation(self, call: Call) -> Reply:
         """Get a node's installation settings."""
         return self._installation_reply(call.path_params["node"])
@@ -82,7 +82,7 @@ class InstallationHandlers:
         if installation is None:
             message = f"Node {name!r} is not connected: start its agent, or check the name."
             return self._core.not_found(ErrorCode.UNKNOWN_NODE, message, unknown_name=name)
-        return Reply(OK, installation)
+        return self._core.reported(installation)
 
     @route(
         "PATCH",

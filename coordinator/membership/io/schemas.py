@@ -95,7 +95,7 @@ class Cluster(Answered):
     strict: bool = Field(description="it follows Windows also where hvlab is otherwise lenient")
     features: list[str] = Field(description="what its personality has and 2008r2 lacks")
     release: Annotated[WindowsRelease, DERIVED]
-    has_quorum: bool
+    has_quorum: bool | None = Field(description="null if this coordinator does not know yet")
     nodes: list[Membership]
 
 

@@ -4,6 +4,7 @@ from coordinator.io.api.core_client import CoreClient, is_success
 from coordinator.io.api.models import DryRunQuery
 from coordinator.io.api.route import (
     CREATED,
+    MISDIRECTED,
     NOT_FOUND,
     OK,
     Call,
@@ -42,13 +43,13 @@ class SwitchHandlers:
     def __init__(self, core: CoreClient) -> None:
         self._core = core
 
-    @route("GET", "/nodes/{node}/switches", list[NodeSwitch], errors=(NOT_FOUND,))
+    @route("GET", "/nodes/{node}/switches", list[NodeSwitch], errors=(NOT_FOUND, MISDIRECTED))
     async def node_switches(self, call: Call) -> Reply:
         """List the virtual switches of a node; none while it is not connected."""
         state, node = self._core.snapshot.state, NodeName(call.path_params["node"])
         if node not in state.cache.nodes:
             return refusal_reply(unknown_node(state, node))
-        return Reply(OK, node_switches_data(state, node))
+        return self._core.reported(node_switches_data(state, node))
 
     @route("POST", "/nodes/{node}/switches", NodeSwitch, CREATED, body=VirtualSwitchBody)
     async def create_switch(self, call: Call) -> Reply:
@@ -125,7 +126,7 @@ class SwitchHandlers:
             return await self._core.dry_run(request)
         return await self._core.ask(request, OK)
 
-    @route("GET", "/switches", list[VirtualSwitch])
+    @route("GET", "/switches", list[VirtualSwitch], errors=(MISDIRECTED,))
     async def switches(self, call: Call) -> Reply:
         """List virtual switches."""
-        return Reply(OK, self._core.snapshot.switches())
+        return self._core.reported(self._core.snapshot.switches())

@@ -90,7 +90,7 @@ def cluster(snapshot: StatusSnapshot) -> Data | None:
         "personality": personality.value,
         "release": release_data(personality),
         "features": personality.features(strict=snapshot.identity["strict"]),
-        "has_quorum": status["quorum"]["has_quorum"],
+        "has_quorum": status["quorum"]["has_quorum"] if status["quorum"]["known"] else None,
         "nodes": [
             {"name": node["name"], "state": node["state"], "validation": node["validation"]}
             for node in snapshot.node_facts

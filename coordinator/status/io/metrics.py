@@ -24,7 +24,7 @@ from coordinator.store.rows import VmRow
 from protocol.api.attempts import Attempt
 from protocol.api.disk_io import DiskIo
 from protocol.api.nodes import NodeFacts
-from protocol.names import PAGE_BYTES, NodeState, Outcome, ResourceState
+from protocol.names import PAGE_BYTES, NodeState, Outcome
 
 Samples = Iterable[tuple[Sequence[str], float]]
 
@@ -135,9 +135,11 @@ def collect_metrics(
 
 def _quorum_metrics(snapshot: StatusSnapshot) -> Iterator[Metric]:
     votes, view = snapshot.quorum, snapshot.view
-    yield _gauge("hvlab_quorum", "1 if the cluster has quorum, else 0.", votes["has_quorum"])
+    has_quorum = votes["has_quorum"] if votes["known"] else None
+    present = votes["present"] if votes["known"] else None
+    yield _gauge("hvlab_quorum", "1 if the cluster has quorum, else 0.", has_quorum)
     yield _gauge("hvlab_votes", "Total votes in the cluster.", votes["votes"])
-    yield _gauge("hvlab_votes_present", "Votes currently present.", votes["present"])
+    yield _gauge("hvlab_votes_present", "Votes currently present.", present)
     yield _gauge("hvlab_votes_needed", "Votes needed for quorum.", votes["needed"])
     yield _gauge(
         "hvlab_view", "Number of the latest membership view.", view["number"] if view else 0
@@ -152,7 +154,6 @@ def _node_metrics(nodes: Sequence[NodeFacts]) -> Iterator[Metric]:
         ("state",),
         (([state.value], states[state.value]) for state in NodeState),
     )
-    connected = [node for node in nodes if node["silent_s"] is not None]
     yield _gauges(
         "hvlab_node_memory_bytes",
         "Total node memory for VMs.",
@@ -169,13 +170,13 @@ def _node_metrics(nodes: Sequence[NodeFacts]) -> Iterator[Metric]:
         "hvlab_node_lease_seconds",
         "Time left on the node's lease.",
         ("node",),
-        (([node["name"]], node["lease_s"] or 0) for node in connected),
+        (([node["name"]], node["lease_s"]) for node in nodes if node["lease_s"] is not None),
     )
     yield _gauges(
         "hvlab_node_silent_seconds",
         "Time since a connected node last reported.",
         ("node",),
-        (([node["name"]], node["silent_s"] or 0) for node in connected),
+        (([node["name"]], node["silent_s"]) for node in nodes if node["silent_s"] is not None),
     )
 
 
@@ -212,7 +213,7 @@ def vm_sample(snapshot: StatusSnapshot, row: VmRow) -> VmSample:
         node=row.owner,
         steps=now.steps,
         dirty_bytes_per_s=now.dirty_bytes_per_s,
-        running=None if now.state is ResourceState.UNKNOWN else now.running,
+        running=now.running,
         disk_io=disk_io.of_vm(snapshot.state, row),
     )
 
@@ -355,8 +356,8 @@ def _active_migration_metrics(attempts: Sequence[Attempt]) -> Iterator[Metric]:
     )
 
 
-def _gauge(name: str, help_text: str, value: float) -> Metric:
-    return GaugeMetricFamily(name, help_text, value=float(value))
+def _gauge(name: str, help_text: str, value: float | None) -> Metric:
+    return _gauges(name, help_text, (), [] if value is None else [((), value)])
 
 
 def _gauges(name: str, help_text: str, labels: Sequence[str], samples: Samples) -> Metric:

@@ -56,12 +56,14 @@ class VolumeInStatus(Answered):
 
 class VolumeOnNode(Answered):
     node: str
-    access: str = Field(description="direct, redirected, queued, maintenance or offline")
+    access: str = Field(description="direct, redirected, queued, maintenance, offline or unknown")
     state_info: str = Field(
-        description="Direct, FileSystemRedirected, BlockRedirected, Paused or Unavailable"
+        description="Direct, FileSystemRedirected, BlockRedirected, Paused, Unavailable or Unknown"
     )
     file_system_reason: str = Field(description="NotFileSystemRedirected or UserRequest")
-    block_reason: str = Field(description="NotBlockRedirected or NoDiskConnectivity")
+    block_reason: str | None = Field(
+        description="NotBlockRedirected or NoDiskConnectivity; null if not known"
+    )
     reason: str
     network: str | None = Field(
         description="on which it reaches the owner; null for the owner itself, or if not known"
@@ -77,7 +79,7 @@ class Volume(VolumeInStatus):
     disk_id: str
     epoch: int
     size_bytes: int
-    free_bytes: int | None
+    free_bytes: int | None = Field(description="null unless its owner has mounted it")
     redirected: bool = Field(description="an operator has turned on redirected access")
     maintenance: bool
     vms: list[str] = Field(description="VMs that have files on the volume")

@@ -13,7 +13,6 @@ What cannot be set up is refused before the run, and a fault verifies its own ef
 import math
 from collections.abc import Iterator, Sequence
 
-from agent.guests.workloads import rate_bytes_per_s
 from coordinator.migration.io.forecast_schemas import EstimateBody
 from coordinator.migration.link_estimate import STRIPE_BYTES
 from lab.bench.experiment import actions
@@ -24,7 +23,7 @@ from lab.common.errors import LabError
 from protocol.api.attempts import Attempt
 from protocol.names import Step
 from protocol.units import exact_size, format_rate, plural
-from protocol.workload import parse_workload
+from protocol.workload import parse_workload, rate_bytes_per_s
 
 Unused = tuple[str, str]
 """A setting, and why it did not take effect."""

@@ -12,7 +12,6 @@ import shutil
 from collections.abc import AsyncIterator, Callable, Iterator
 from pathlib import Path
 
-from agent.guests.workloads import rate_bytes_per_s
 from cli.io.client import Client
 from cli.io.event_loop import run
 from cli.pwsh.io.build import require_modules
@@ -36,7 +35,7 @@ from lab.topology.checks import check_machine
 from lab.topology.topology import Timing, Topology, Vm
 from lab.verify.scenarios.live.speed import faster_topology
 from lab.windows.rehearsal.template import Template
-from protocol.workload import MEMORY_WORKLOADS, SERVICE_BYTES_MIN, uses_disk
+from protocol.workload import MEMORY_WORKLOADS, SERVICE_BYTES_MIN, rate_bytes_per_s, uses_disk
 
 SPEED = 60
 """Divides timers such as the four minutes for which VMs wait for an isolated node."""

@@ -11,12 +11,11 @@ from agent.guests import (
     Pages,
     check_wave,
     create_guest,
-    rate_bytes_per_s,
     splitmix64,
     validate_workload,
 )
 from protocol.names import PAGE_BYTES, Workload
-from protocol.workload import DISK_WORKLOADS
+from protocol.workload import DISK_WORKLOADS, rate_bytes_per_s
 
 PAGES = 64
 BUSY = [name for name in WORKLOADS if name not in ("idle", "service", "trace", *DISK_WORKLOADS)]

@@ -51,6 +51,17 @@ def test_volume_combines_its_nodes():
     assert [node["network"] for node in volume["nodes"]] == [None, "csv"]
 
 
+def test_sum_of_a_volume_is_unknown_while_a_member_is_disconnected():
+    world, _, disk = shared("abc")
+    for node in "abc":
+        report(world, node, volumes=(VolumeIo(disk, FAST, None),))
+    assert world.core.snapshot().volumes[0]["disk_io"]["writes"] == 90
+
+    world.disconnect("c")
+
+    assert world.core.snapshot().volumes[0]["disk_io"] is None
+
+
 def test_node_combines_its_local_storage_and_the_volumes_of_earlier_reports():
     world, _, disk = shared("ab")
     report(world, "a", volumes=(VolumeIo(disk, FAST, None),))

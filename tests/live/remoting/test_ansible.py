@@ -16,6 +16,7 @@ from lab.process.home import Home
 from protocol.client.io.journal import JournalReader
 from protocol.io.packages import ROOT
 from tests.live.winrm_clients import POWER_COMMANDS, assert_shadowed, winrm_lab
+from tests.support.figures import flatten, is_zero, unexplained, zeroed
 from tests.support.pwsh import needs_pwsh
 
 pytestmark = [needs_pwsh, pytest.mark.slow]
@@ -126,3 +127,34 @@ async def test_basic_modules_give_the_results_of_windows(
     (warning,) = re.findall(r"^\[WARNING\].*", output, re.MULTILINE)
     assert "'6.1' is no longer supported" in warning
     assert Home.from_env(os.environ).lab(lab.name).node(node).pid != agent
+
+
+EMPTY_FACTS = {
+    ".reboot_pending": "no restart is pending",
+    ".pagefile*_mb .swaptotal_mb": "a node has no page file",
+    ".user_gecos .system_description .owner_*": "they are empty on a new Windows too",
+    ".env.*": "a variable may be empty",
+}
+
+
+async def gather_facts(lab, folder):
+    play = folder / "facts.yml"
+    task = {"ansible.builtin.debug": {"msg": "{{ ansible_facts | to_json }}"}}
+    play.write_text(yaml.safe_dump([{"hosts": "all", "tasks": [task]}]))
+    output = await ansible_playbook(lab.inventory("winrm"), play, "node1", folder)
+    return flatten(json.loads(json.loads(output.rpartition('"msg": ')[2].splitlines()[0])))
+
+
+async def test_no_fact_is_zero_because_it_is_unknown(lab, tmp_path):
+    """It comes last, because it leaves the lab without quorum."""
+    healthy = await gather_facts(lab, tmp_path)
+    await lab.fault("kill", "node2")
+    await lab.fault("kill", "node3")
+    await lab.expect(lambda now: not now.has_quorum, PLAY_TIMEOUT_S)
+
+    without_quorum = await gather_facts(lab, tmp_path)
+
+    empty = {path for path, value in healthy.items() if is_zero(value)}
+    assert unexplained(empty, EMPTY_FACTS) == []
+    assert healthy[".interfaces[0].speed"] == 10_000
+    assert unexplained(zeroed(healthy, without_quorum), {".date_time.*": "it is the time"}) == []

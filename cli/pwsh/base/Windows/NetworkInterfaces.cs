@@ -28,6 +28,7 @@ public static class NetworkInterfaces
         public int Index => Read<int>(adapter, "InterfaceIndex");
         public NetworkInterfaceType NetworkInterfaceType => NetworkInterfaceType.Ethernet;
         public OperationalStatus OperationalStatus => Read<string>(adapter, "Status") == "Up" ? OperationalStatus.Up : OperationalStatus.Down;
+        public long Speed => Read<long>(adapter, "Speed");
         public string DnsSuffix => Node.Domain;
         public UnicastAddress[] UnicastAddresses => [new(IPAddress.Parse(Read<string>(address, "IPAddress")), Read<int?>(address, "PrefixLength"))];
 

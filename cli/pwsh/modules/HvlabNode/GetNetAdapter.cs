@@ -35,10 +35,15 @@ public sealed class NetAdapter
         InterfaceIndex = index,
         Status = row.Str("state") == "Failed" ? "Disconnected" : "Up",
         PSComputerName = row.Str("node"),
+        mac = MacOf(row.Str("node"), network.Str("name")),
         address = row.Str("address"),
         subnet = network.Str("subnet"),
         bitsPerS = network.Long("rate_bytes_per_s") is > 0 and var rate ? 8 * (ulong)rate : NominalBitsPerS,
     };
+
+    /// <summary>A locally administered address, which like the adapter's GUID follows from names.</summary>
+    static string MacOf(string node, string network) =>
+        BitConverter.ToString([0x02, .. Names.StableId("adapter", node, network).ToByteArray()[..5]]);
 
     /// <summary>The first adapter of an external switch has the address of the uplink. Any other has a link-local one, as without DHCP.</summary>
     static NetAdapter OnSwitch(string node, JsonNode row, NetAdapter uplink, int position, int index)
@@ -76,7 +81,7 @@ public sealed class NetAdapter
     public bool HardwareInterface => !Virtual;
     public bool Virtual { get; private init; }
     public string PSComputerName { get; private init; }
-    [Hidden, Newtonsoft.Json.JsonIgnore] public object MacAddress => mac ?? Unmodelled.Read(this);
+    public string MacAddress => mac;
     public ulong Speed => Status == "Up" ? bitsPerS : 0;
     public ulong ReceiveLinkSpeed => Speed;
     public ulong TransmitLinkSpeed => Speed;

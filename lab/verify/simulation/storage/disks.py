@@ -202,7 +202,12 @@ class SimDisks:
             owner.on_members_changed(action.members)
 
     def report_volume_status(self, status: VolumeStatus) -> None:
-        """A disk of a given size reports all of it as free: files take no space here."""
-        size_bytes = dict(self.agent.cluster.config.disks).get(status.disk, 0)
-        status = replace(status, size_bytes=size_bytes, free_bytes=size_bytes)
+        """As in a process, only an owner that has mounted the volume reports its sizes.
+
+        A disk of a given size reports all of it as free: files take no space here.
+        """
+        owner = self.owners.get(status.disk)
+        if owner is not None and owner.machine.is_mounted:
+            size_bytes = dict(self.agent.cluster.config.disks).get(status.disk, 0)
+            status = replace(status, size_bytes=size_bytes, free_bytes=size_bytes)
         self.post(events.VolumeStatusChanged(status))

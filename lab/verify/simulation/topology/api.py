@@ -35,18 +35,23 @@ from protocol.error_codes import ErrorCode
 
 ANSWER_STEP_S = 0.002
 
+TakeSnapshot = Callable[[], StatusSnapshot]
+
 
 class _Backend:
     """The leading coordinator, as the handlers see it."""
 
-    def __init__(self, cluster: SimCluster) -> None:
+    def __init__(self, cluster: SimCluster, snapshot: TakeSnapshot | None) -> None:
         self._cluster = cluster
+        self._snapshot = snapshot
 
     @property
     def is_loaded(self) -> bool:
         return self._cluster.core.is_loaded
 
     def snapshot(self) -> StatusSnapshot:
+        if self._snapshot is not None:
+            return self._snapshot()
         return self._cluster.core.snapshot(lazy=True)
 
     async def ask(self, request: Request) -> Response:
@@ -59,8 +64,8 @@ class _Backend:
 class _Transport(Http):
     """Calls the handlers directly. Routes that read the log or old migrations are not available."""
 
-    def __init__(self, cluster: SimCluster) -> None:
-        backend = _Backend(cluster)
+    def __init__(self, cluster: SimCluster, snapshot: TakeSnapshot | None) -> None:
+        backend = _Backend(cluster, snapshot)
         stream = EventStream(cast(Store, None), backend.snapshot)
         self._routes = [
             (re.compile(BASE + re.sub(r"\{(\w+)\}", r"(?P<\1>[^/]+)", route.path)), route)
@@ -106,10 +111,12 @@ class _Transport(Http):
         return await route.handle(Call(names, *parsed))
 
 
-class _SimClient(Client):
-    def __init__(self, cluster: SimCluster) -> None:
+class SimClient(Client):
+    """With `snapshot`, it reads that status instead of the leader's, such as a follower's."""
+
+    def __init__(self, cluster: SimCluster, snapshot: TakeSnapshot | None = None) -> None:
         super().__init__("simulated")
-        self._http = _Transport(cluster)
+        self._http = _Transport(cluster, snapshot)
 
 
 class _WorldSelector(selectors.SelectSelector):
@@ -139,7 +146,7 @@ def run_client(cluster: SimCluster, work: Callable[[Client], Coroutine[Any, Any,
 
     def run() -> None:
         with asyncio.Runner(loop_factory=lambda: _WorldLoop(cluster.world)) as runner:
-            runner.run(work(_SimClient(cluster)))
+            runner.run(work(SimClient(cluster)))
 
     with ThreadPoolExecutor(1) as thread:  # the caller's thread may have a running event loop
         thread.submit(run).result()

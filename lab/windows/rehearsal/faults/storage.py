@@ -106,6 +106,8 @@ class VolumeFull(Case):
         if not volumes:
             raise Unfit("each volume has a growing disk, whose VM a full volume would pause")
         for volume in volumes:
+            if volume["free_bytes"] is None:
+                raise Unfit(f"the free space of {volume['name']} is not known")
             size_bytes = (volume["free_bytes"] - FREE_BYTES_MIN) // MIB * MIB
             if size_bytes > 0:
                 await api.post("/vhds", {"path": f"{volume['name']}/{FILLER}", "size": size_bytes})
@@ -121,7 +123,8 @@ def _growing_volumes(vms: Sequence[Vm]) -> set[str]:
     return {
         disk["volume"]
         for vm in vms
-        if vm["running"] and part_names(vm["workload"])[-1] in ("linux", *DISK_WORKLOADS)
+        if vm["running"] is not False
+        if part_names(vm["workload"])[-1] in ("linux", *DISK_WORKLOADS)
         for disk in vm["disks"]
         if disk["kind"] != "fixed" or vm["checkpoint_count"]
     }

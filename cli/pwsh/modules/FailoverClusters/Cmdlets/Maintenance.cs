@@ -30,7 +30,7 @@ public abstract class MaintenanceCmdlet : DiskCmdlet
     /// <summary>Makes a request that turns VMs off, and waits until they are.</summary>
     void TurnOffVms(string[] vms, Action request) => WatchingMemory(MemoryWatch.OfVms(vms), () =>
     {
-        var losesMemory = !Api.Supports("maintenance_offline_action") && vms.Any(vm => Api.Get($"/vms/{vm}").Bool("running"));
+        var losesMemory = !Api.Supports("maintenance_offline_action") && vms.Any(vm => (bool?)Api.Get($"/vms/{vm}")["running"] != false);
         request();
         if (losesMemory) Gaps.Record(GapKind.Ignored, "OfflineAction", "Maintenance mode turns VMs off. Only a strict lab stops them by their OfflineAction.");
         foreach (var vm in vms)

@@ -107,14 +107,20 @@ public sealed class ClusterSharedVolumeStateInfo
     public string VolumeName => ClusterSharedVolume.DeviceOf(volume);
     public string Node => access.Str("node");
 
-    public ClusterSharedVolumeState StateInfo =>
-        Enum.Parse<ClusterSharedVolumeState>(access.Str("state_info"));
+    public ClusterSharedVolumeState? StateInfo => Reported<ClusterSharedVolumeState>("state_info");
 
     public string VolumeFriendlyName => volume.Str("name");
 
     public ClusterSharedVolumeFileSystemRedirectedIOReasons FileSystemRedirectedIOReason =>
         Enum.Parse<ClusterSharedVolumeFileSystemRedirectedIOReasons>(access.Str("file_system_reason"));
 
-    public ClusterSharedVolumeBlockRedirectedIOReason BlockRedirectedIOReason =>
-        Enum.Parse<ClusterSharedVolumeBlockRedirectedIOReason>(access.Str("block_reason"));
+    public ClusterSharedVolumeBlockRedirectedIOReason? BlockRedirectedIOReason =>
+        Reported<ClusterSharedVolumeBlockRedirectedIOReason>("block_reason");
+
+    T? Reported<T>(string field) where T : struct, Enum
+    {
+        if (access.Str("access") != "unknown") return Enum.Parse<T>(access.Str(field));
+        Unmodelled.Warn($"The access of {Node} to {Name} is unknown: this coordinator has no report of it.");
+        return null;
+    }
 }
