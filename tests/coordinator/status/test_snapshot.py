@@ -207,7 +207,7 @@ def test_vm_is_shown_running_only_if_owner_reports_current_epoch() -> None:
     assert (shown["memory_bytes"], shown["steps"], shown["running"]) == (64 * MIB, 7, True)
 
     harness.report("a", epoch=1)
-    assert snapshot(harness).vms[0]["running"] is False
+    assert snapshot(harness).vms[0]["running"] is None
     harness.report("b", epoch=2)
     harness.agent("a").vms.clear()
     assert (snapshot(harness).vms[0]["running"], snapshot(harness).vms[0]["steps"]) == (False, 0)
