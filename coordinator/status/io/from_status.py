@@ -39,7 +39,7 @@ def _without_storage(snapshot: StatusSnapshot) -> list[str]:
     cache = snapshot.state.cache
     users = cache.vm_index.live_by_volume
     lost = (row.volume for row in cache.disks.values() if row.volume and not row.is_served)
-    return sorted({name for volume in lost if volume in users for name in users[volume]})
+    return sorted({vm.name for volume in lost if volume in users for vm in users[volume]})
 
 
 def _critical_pauses(snapshot: StatusSnapshot) -> list[Data]:
