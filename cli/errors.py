@@ -21,12 +21,14 @@ from protocol.client.errors import (
     BadRequest,
     CliError,
     Inconclusive,
+    LabError,
     RequestRefused,
     TlsFailed,
     Unreachable,
     UsageError,
     error_for_response,
 )
+from protocol.remedies import remedy_fields
 
 __all__ = [
     "EXIT_FAILED",
@@ -108,4 +110,7 @@ def error_json(error: Exception) -> dict[str, Any]:
     words = re.findall("[A-Z][a-z]*", type(error).__name__)
     code = getattr(error, "code", "") or "-".join(words).lower()
     internal = {"internal": True} if getattr(error, "is_internal", False) else {}
-    return {"error": {"code": code, "message": str(error), **internal}}
+    if not isinstance(error, LabError):
+        return {"error": {"code": code, "message": str(error), **internal}}
+    remedies = remedy_fields(error.remedies)
+    return {"error": {"code": code, "message": error.sentence, **remedies, **internal}}

@@ -52,7 +52,7 @@ from coordinator.events import RequestId
 from coordinator.groups.holding import is_stopped_with_cluster
 from coordinator.membership.clearing import ClearNode
 from coordinator.membership.installations import SetInstallation
-from coordinator.membership.shutdown import STOPPED_MESSAGE, StartCluster, StopCluster
+from coordinator.membership.shutdown import STOPPED, StartCluster, StopCluster
 from coordinator.membership.stopping import StartNode
 from coordinator.migration.attempts import Abort, CancelAttempt
 from coordinator.properties import SetProperties, SetProperty
@@ -124,6 +124,7 @@ def check_running(state: CoreState, body: Request) -> Declined | None:
     cluster = state.cache.cluster
     if cluster is None or not cluster.stopped:
         return None
+    body = body.of if isinstance(body, DryRun) else body
     starts = isinstance(body, StartCluster | StopCluster | StartNode)
     on_nodes = isinstance(
         body,
@@ -136,7 +137,7 @@ def check_running(state: CoreState, body: Request) -> Declined | None:
     )
     if starts or on_nodes or _is_power_request_without_cluster(state, body):
         return None
-    return Declined(ErrorCode.CLUSTER_STOPPED, STOPPED_MESSAGE)
+    return STOPPED
 
 
 def _is_power_request_without_cluster(state: CoreState, body: Request) -> bool:

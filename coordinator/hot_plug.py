@@ -41,10 +41,10 @@ def check(
     if not obstacle and vm.spec.guest is not None:
         obstacle = "hvlab cannot do that while a Linux guest runs"
     if obstacle:
-        message = f"VM {vm.name} is not off: stop it before changing {subject}. {obstacle}."
-        return Declined(ErrorCode.VM_ON, message, is_lab_limit=windows_allows)
+        refusal = preconditions.not_off(vm, f"stop it before changing {subject}. {obstacle}")
+        return replace(refusal, is_lab_limit=windows_allows)
     return (
-        preconditions.check_vm_idle(vm)
+        preconditions.check_vm_idle(state, vm)
         or preconditions.check_no_storage_move(vm)
         or _check_steady(state, vm)
     )

@@ -11,7 +11,8 @@ from protocol.checkpoints.jobs import JobKind
 from protocol.error_codes import ErrorCode
 from protocol.errors import Refused
 from protocol.migration_options import MigrationOptions
-from protocol.names import NodeName, VmDisk, VmName
+from protocol.names import AttemptId, Decision, NodeName, VmDisk, VmName
+from protocol.remedies import Action, Remedy
 from protocol.suggestions import unknown_name_message
 from protocol.windows.personalities import Feature
 
@@ -38,22 +39,75 @@ def require_feature(state: CoreState, feature: Feature, subject: str = "") -> De
     return Declined(ErrorCode.PERSONALITY, f"{problem}.") if problem else None
 
 
+def vm_remedy(vm: VmRow, *actions: Action) -> Remedy:
+    return Remedy(actions, vm.name, vm.owner)
+
+
+def missing_shutdown_service(vm: VmRow) -> str:
+    """Return why the guest cannot be asked to shut down, or an empty string."""
+    if not vm.settings.shutdown_service:
+        return "its integration service Shutdown is disabled"
+    if vm.spec.guest is not None and not vm.spec.guest.has_services:
+        return "only the built-in Linux has integration services"
+    return ""
+
+
+def ways_to_turn_off(vm: VmRow) -> tuple[Remedy, ...]:
+    """Return the remedies that leave the VM off, and without a saved state."""
+    shutdown = [Action.SHUT_DOWN_VM]
+    if vm.spec.saved is not None:
+        shutdown.insert(0, Action.START_VM)
+        last_resort = Action.TURN_OFF_VM if vm.live else Action.DISCARD_STATE
+    else:
+        last_resort = Action.TURN_OFF_VM
+        if vm.paused:
+            shutdown.insert(0, Action.RESUME_VM)
+    if missing_shutdown_service(vm):
+        return (vm_remedy(vm, last_resort),)
+    return vm_remedy(vm, *shutdown), vm_remedy(vm, last_resort)
+
+
+def not_off(vm: VmRow, advice: str) -> Declined:
+    """Return the refusal of a change that needs the VM off, and not saved either."""
+    if not vm.on:
+        return Declined(ErrorCode.VM_ON, f"VM {vm.name} is stopping: wait until it is Offline.")
+    message = f"VM {vm.name} is not off: {advice}."
+    return Declined(ErrorCode.VM_ON, message, remedies=ways_to_turn_off(vm))
+
+
+def not_running(vm: VmRow, message: str) -> Declined:
+    return Declined(ErrorCode.VM_OFF, message, remedies=(vm_remedy(vm, Action.START_VM),))
+
+
+def node_paused(node: NodeName, message: str) -> Declined:
+    return Declined(ErrorCode.NODE_PAUSED, message, remedies=(Remedy((Action.RESUME_NODE,), node),))
+
+
+def ending_attempt(state: CoreState, number: AttemptId) -> tuple[str, tuple[Remedy, ...]]:
+    """Return the advice about a migration that is in the way. One that is decided must end."""
+    row = state.cache.unclosed.get(number) or state.cache.queued.get(number)
+    if row is None or (isinstance(row, AttemptRow) and row.decision is not Decision.OPEN):
+        return "wait for it to finish", ()
+    return "cancel it or wait for it to finish", (Remedy((Action.CANCEL_MIGRATION,), row.vm),)
+
+
 def attempts_involving(state: CoreState, node: NodeName) -> list[AttemptRow]:
     """Return the unclosed migrations with `node` as source or target."""
     unclosed = state.cache.unclosed.values()
     return [attempt for attempt in unclosed if node in (attempt.source, attempt.target)]
 
 
-def check_vm_idle(vm: VmRow) -> Declined | None:
+def check_vm_idle(state: CoreState, vm: VmRow) -> Declined | None:
     """Decline to move, stop or delete a VM during a migration, export or import."""
     if refusal := check_no_transfer(vm):
         return refusal
-    if vm.attempt is None:
-        return None
-    message = (
-        f"VM {vm.name} is in migration attempt {vm.attempt}: cancel it or wait for it to finish."
-    )
-    return Declined(ErrorCode.VM_BUSY, message)
+    return None if vm.attempt is None else _in_migration(state, vm, vm.attempt)
+
+
+def _in_migration(state: CoreState, vm: VmRow, number: AttemptId) -> Declined:
+    advice, remedies = ending_attempt(state, number)
+    message = f"VM {vm.name} is in migration attempt {number}: {advice}."
+    return Declined(ErrorCode.VM_BUSY, message, remedies=remedies)
 
 
 def check_no_transfer(vm: VmRow) -> Declined | None:
@@ -76,11 +130,12 @@ def check_no_storage_move(vm: VmRow) -> Declined | None:
     """Decline to move a VM or its files during a storage move, checkpoint job or hot plug."""
     if vm.move is None or not vm.is_moving_storage:
         return check_no_checkpoint_job(vm) or check_no_hot_plug(vm)
-    message = (
-        f"The files of VM {vm.name} are being moved to {vm.move.volume}: cancel the move or wait "
-        "for it to finish."
-    )
-    return Declined(ErrorCode.VM_STORAGE_MOVING, message)
+    cause = f"The files of VM {vm.name} are being moved to {vm.move.volume}"
+    if not vm.move.is_open:
+        return Declined(ErrorCode.VM_STORAGE_MOVING, f"{cause}: wait for the move to finish.")
+    message = f"{cause}: cancel the move or wait for it to finish."
+    cancel = vm_remedy(vm, Action.CANCEL_STORAGE_MOVE)
+    return Declined(ErrorCode.VM_STORAGE_MOVING, message, remedies=(cancel,))
 
 
 def check_no_checkpoint_job(vm: VmRow) -> Declined | None:
@@ -166,15 +221,16 @@ def vm_to_change(
     if vm is None:
         return unknown_vm(state, name)
     if not vm.is_off:
-        message = f"VM {vm.name} is not off: stop it before changing {subject}."
-        return Declined(ErrorCode.VM_ON, message)
+        return not_off(vm, f"stop it before changing {subject}")
     if vm.spec.saved is not None and not may_be_saved:
         message = (
             f"VM {vm.name} is saved and must resume on the same virtual hardware. Before "
             f"changing {subject}, start and stop it, or discard its saved state."
         )
-        return Declined(ErrorCode.VM_SAVED, message)
-    return check_vm_idle(vm) or (None if ignores_jobs else check_no_disk_job(state, vm)) or vm
+        return Declined(ErrorCode.VM_SAVED, message, remedies=ways_to_turn_off(vm))
+    return (
+        check_vm_idle(state, vm) or (None if ignores_jobs else check_no_disk_job(state, vm)) or vm
+    )
 
 
 def disk_job_reason(state: CoreState, disk: VmDisk, is_changed: bool) -> str:
@@ -200,7 +256,4 @@ def check_no_migration(state: CoreState, vm: VmRow) -> Declined | None:
     cache = state.cache
     numbers = [number for number, row in cache.unclosed.items() if row.vm == vm.name]
     numbers += [number for number, row in cache.queued.items() if row.vm == vm.name]
-    if not numbers:
-        return None
-    message = f"VM {vm.name} is in migration attempt {numbers[0]}: cancel it or wait for it to end."
-    return Declined(ErrorCode.VM_BUSY, message)
+    return _in_migration(state, vm, numbers[0]) if numbers else None

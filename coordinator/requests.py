@@ -5,6 +5,7 @@ from typing import Any
 
 from protocol.error_codes import ErrorCode
 from protocol.names import AttemptId
+from protocol.remedies import Remedy
 from protocol.windows.errors import Win32
 
 
@@ -47,6 +48,9 @@ class Declined:
 
     The API holds the request while its refusal names such work: see `CoreClient.send`.
     """
+
+    remedies: tuple[Remedy, ...] = ()
+    """The alternatives that the message advises, as data. The API drops those that are refused."""
 
     @property
     def status(self) -> int:

@@ -10,7 +10,15 @@ from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from typing import Any, Literal, Self, TypedDict
 
 from hvlab._plugin.progress import Wait
-from hvlab._shared import ERRORS, HVLAB, PipedChild, child_environment, in_thread, kill_group
+from hvlab._shared import (
+    ERRORS,
+    HVLAB,
+    PipedChild,
+    child_environment,
+    in_thread,
+    kill_group,
+    python_message,
+)
 from hvlab.errors import Inconclusive, LabError, Refused, Unreachable, is_expected
 
 __tracebackhide__ = is_expected
@@ -217,8 +225,9 @@ class ArmedFault(Fault):
                         case {"state": str(state), "text": str(text), "id": int(fault_id)}:
                             self.id = fault_id
                             self._text_by_state[state] = text
-                        case {"error": {"code": str(code), "message": str(message)}}:
-                            self._error_code, self._last_message = code, message
+                        case {"error": {"code": str(code), "message": str()} as error}:
+                            self._error_code = code
+                            self._last_message = python_message(error)
                 except ValueError:
                     if line.strip() and not self._error_code:
                         self._last_message = line.strip()  # the last line of a traceback

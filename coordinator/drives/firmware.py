@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from coordinator.drives import slots
+from coordinator.preconditions import not_off
 from coordinator.requests import Declined
 from coordinator.store.rows import VmRow
 from protocol.error_codes import ErrorCode
@@ -138,8 +139,7 @@ def check_change(old: VmRow, new: VmRow) -> Declined | None:
         return None
     is_reordered = new.settings.boot_order != old.settings.boot_order
     if is_reordered and new.settings.generation == 1 and not old.is_off:
-        message = f"VM {old.name} is not off: stop it before changing the boot order of its BIOS."
-        return Declined(ErrorCode.VM_ON, message)
+        return not_off(old, "stop it before changing the boot order of its BIOS")
     return check(new.spec, new.settings) or (
         _check_boot_order(new.spec, new.settings) if is_reordered else None
     )

@@ -1,12 +1,15 @@
 """What a node has to offer: its free memory, and whether it is in service."""
 
+from dataclasses import replace
+
 from coordinator import properties
-from coordinator.preconditions import unknown_node
+from coordinator.preconditions import node_paused, unknown_node
 from coordinator.requests import Declined
 from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
 from protocol.error_codes import NODE_STATE_CODES, ErrorCode
 from protocol.names import NodeName, NodeState
+from protocol.remedies import Action, Remedy
 from protocol.units import MIB
 
 
@@ -108,10 +111,16 @@ def check_accepts_vms(
         return unknown_node(core_state, node)
     state = core_state.node_state(node)
     if state is not NodeState.UP:
-        remedy = "resume it first" if state is NodeState.PAUSED else "wait until it is Up"
-        message = f"Node {node} is {state.value} and accepts no VMs: {remedy}, or choose another."
-        windows_allows = state is NodeState.PAUSED and not clustered
-        return Declined(NODE_STATE_CODES[state], message, is_lab_limit=windows_allows)
+        cause = f"Node {node} is {state.value} and accepts no VMs"
+        if state is NodeState.PAUSED:
+            refusal = node_paused(node, f"{cause}: resume it first, or choose another.")
+            return replace(refusal, is_lab_limit=not clustered)
+        if core_state.cache.nodes[node].stopped and core_state.agents.by_node(node) is not None:
+            message = f"{cause}: start its cluster service, or choose another."
+            start = Remedy((Action.START_NODE,), node)
+            return Declined(NODE_STATE_CODES[state], message, remedies=(start,))
+        message = f"{cause}: wait until it is Up, or choose another."
+        return Declined(NODE_STATE_CODES[state], message)
     if not accepts_groups(core_state, node):
         message = f"Node {node} {unavailable_reason(core_state, node)}: wait, or choose another."
         return Declined(ErrorCode.NODE_UNREACHABLE, message)

@@ -10,6 +10,7 @@ import itertools
 from collections.abc import Iterable
 from dataclasses import dataclass
 
+from coordinator.preconditions import ways_to_turn_off
 from coordinator.requests import Declined
 from coordinator.store.rows import VmRow
 from protocol.error_codes import ErrorCode
@@ -60,7 +61,8 @@ def check_limits(vm: VmRow, old: VmRow | None = None) -> Declined | None:
         return None
     if least > minimum_bytes(old) or most < old.settings.memory_maximum:
         message = f"VM {vm.name} is not off: stop it to raise its minimum or lower its maximum."
-        return Declined(ErrorCode.VM_SAVED if old.is_off else ErrorCode.VM_ON, message)
+        code = ErrorCode.VM_SAVED if old.is_off else ErrorCode.VM_ON
+        return Declined(code, message, remedies=ways_to_turn_off(old))
     return None
 
 

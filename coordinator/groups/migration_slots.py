@@ -10,6 +10,7 @@ from coordinator.store.rows import AttemptRow
 from coordinator.txn.state import CoreState
 from protocol.error_codes import ErrorCode
 from protocol.names import NodeName
+from protocol.remedies import Action, Remedy
 from protocol.windows.personalities import Feature
 
 NO_RESERVED_SLOTS: Mapping[NodeName, int] = {}
@@ -62,5 +63,6 @@ def check_enabled(state: CoreState, node: NodeName) -> Declined | None:
     row = state.cache.nodes.get(node)
     if row is None or row.host_settings["migration_enabled"]:
         return None
-    message = f"Live migration is disabled on node {node}: run Enable-VMMigration {node}."
-    return Declined(ErrorCode.MIGRATION_DISABLED, message)
+    message = f"Live migration is disabled on node {node}: turn on migration_enabled there."
+    enable = Remedy((Action.ENABLE_MIGRATION,), node)
+    return Declined(ErrorCode.MIGRATION_DISABLED, message, remedies=(enable,))

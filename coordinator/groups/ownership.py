@@ -22,7 +22,7 @@ from coordinator.groups import (
     waits,
 )
 from coordinator.groups.capacity import free_bytes
-from coordinator.groups.placement import Candidates, Rejection, advice, describe
+from coordinator.groups.placement import Candidates, Rejection, describe
 from coordinator.groups.placement_rules import Arrival, nodes_cleaning_up
 from coordinator.groups.rules import affinity, preemption, start_order
 from coordinator.groups.starts import has_run
@@ -346,7 +346,8 @@ def _start_or_wait(state: CoreState, vm: VmRow, remark: str = "") -> Placed:
     if vm.reservation is Reservation.PREEMPTED and status is Waiting.MEMORY:
         reason = f"it was pre-empted by a group of higher priority, and {reason}"
     if cause and status is None and cause.rule.check is not placement_rules.is_in_service:
-        reason = f"{reason}. {advice(cause.obstacle).removesuffix('.')}"
+        advice = Candidates(state, vm, Arrival.START).advice(cause)
+        reason = f"{reason}. {advice.removesuffix('.')}"
     return _wait(state, vm, reason, status, unplaced.kind)
 
 

@@ -265,8 +265,35 @@ class Candidates:
         if cause.is_brief:
             return cause.refusal
         other = "other " if self.need.arrival in MOVES else ""
-        message = f"No {other}node can take VM {name}: {describe(rejections)}. {advice(cause)}"
-        return replace(cause.refusal, message=message)
+        summary = f"No {other}node can take VM {name}: {describe(rejections)}."
+        return self.refuse(summary, rejections[0])
+
+    def refuse(self, summary: str, cause: Rejection) -> Declined:
+        """Return the refusal for `cause`, with what would let some node take the VM."""
+        outages = self.explain(self._absent())
+        returns = [each for outage in outages for each in outage.obstacle.refusal.remedies]
+        is_out_of_service = cause.rule.check is placement_rules.is_in_service
+        own = () if is_out_of_service else cause.obstacle.refusal.remedies
+        message = f"{summary} {self.advice(cause)}"
+        return replace(cause.obstacle.refusal, message=message, remedies=(*returns[:1], *own))
+
+    def advice(self, cause: Rejection) -> str:
+        """Return a sentence with the remedy. A node's return comes before a loss of memory."""
+        remedy = cause.obstacle.remedy
+        if cause.obstacle.loses_memory and self._absent():
+            return f"Bring back a node that can run it, which keeps its memory, or else {remedy}."
+        return f"{remedy[0].upper()}{remedy[1:]}."
+
+    def _absent(self) -> list[NodeName]:
+        """Return the nodes that are out of service, and are not known to break another rule."""
+        # A node reaches the volumes only once it is back.
+        ending = {placement_rules.is_in_service, placement_rules.reaches_its_files}
+        return [
+            node
+            for node in self.nodes()
+            if not capacity.accepts_groups(self.need.state, node)
+            and all(rejection.rule.check in ending for rejection in self.rejections(node))
+        ]
 
 
 def _shared_checks(by_node: list[list[Rejection]]) -> set[Check]:
@@ -285,11 +312,6 @@ def describe(rejections: Iterable[Rejection]) -> str:
     for rejection in rejections:
         by_reason.setdefault(rejection.obstacle.reason, []).append(rejection.node)
     return "; ".join(f"{_subject(nodes)} {reason}" for reason, nodes in by_reason.items())
-
-
-def advice(obstacle: Obstacle) -> str:
-    """Return the obstacle's remedy as a sentence."""
-    return f"{obstacle.remedy[0].upper()}{obstacle.remedy[1:]}."
 
 
 def _subject(nodes: list[NodeName]) -> str:

@@ -28,6 +28,7 @@ from coordinator.store.disk_rows import DiskRow
 from coordinator.store.group_rows import GroupRow
 from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
+from protocol.advice import advise
 from protocol.error_codes import ErrorCode
 from protocol.names import NodeName, NodeState, VmName
 from protocol.units import format_size
@@ -87,6 +88,10 @@ class Need:
     policy: str
     """The policy of a live migration, with its parameters."""
 
+    @property
+    def keeps_memory(self) -> bool:
+        return self.vm.spec.saved is not None or self.arrival in (Arrival.LIVE, Arrival.QUICK)
+
     def lacking_bytes(self, node: NodeName) -> int:
         """Return how much more memory the node would need, or less than 1 if it has enough."""
         free = capacity.unowned_bytes(self.state, node) - self.reserved_bytes.get(node, 0)
@@ -121,6 +126,9 @@ class Obstacle:
     is_brief: bool = False
     """Whether it ends when a migration does, or when the node has reconnected to a volume."""
 
+    loses_memory: bool = False
+    """Whether the remedy gives up a guest that runs or is saved."""
+
     hides_others: bool = False
     """Whether too little is known of the node to apply the later rules."""
 
@@ -144,6 +152,14 @@ class Rule:
 
     is_checked_at_commit: bool = False
     """Whether a live migration fails if a setting has changed under it, and now breaks the rule."""
+
+
+def _when_off(need: Need, change: str) -> str:
+    """Return advice to change a setting, after the step that the VM's stored state requires."""
+    stored = need.state.cache.vms.get(need.vm.name)
+    if stored is not None and stored.spec.saved is not None:
+        return f"discard its saved state and {change}"
+    return change if stored is None or stored.is_off else f"turn it off and {change}"
 
 
 # ---- The rules
@@ -198,7 +214,9 @@ def allows_migrations(need: Need, node: NodeName) -> Obstacle | None:
     refusal = migration_slots.check_enabled(need.state, node)
     if refusal is None:
         return None
-    return Obstacle(refusal, "has live migration disabled", f"run Enable-VMMigration {node}")
+    return Obstacle(
+        refusal, "has live migration disabled", f"turn on migration_enabled on node {node}"
+    )
 
 
 def has_protected_links(need: Need, node: NodeName) -> Obstacle | None:
@@ -274,14 +292,22 @@ def keeps_anti_affinity(need: Need, node: NodeName) -> Obstacle | None:
 
 
 def runs_its_version(need: Need, node: NodeName) -> Obstacle | None:
-    refusal = releases.check(need.state, node, need.vm)
-    if refusal is None:
+    if releases.runs(need.state, node, need.vm.settings):
         return None
     version = releases.version_of(need.state, need.vm.settings)
     reason = (
         f"{releases.describe_host(need.state, node)} but not its configuration version {version}"
     )
-    return Obstacle(refusal, reason, releases.remedy(need.vm.name))
+    remedy = "use a node that has this version"
+    may_update = releases.runs_updated(need.state, node)
+    if may_update:
+        update = f"update its version with {advise('vm upgrade', need.vm.name)}"
+        remedy += f", or {_when_off(need, update)}"
+    cause = releases.mismatch(need.state, node, need.vm.settings)
+    refusal = Declined(
+        ErrorCode.VM_VERSION, f"VM {need.vm.name} cannot run there: {cause}; {remedy}."
+    )
+    return Obstacle(refusal, reason, remedy, loses_memory=may_update and need.keeps_memory)
 
 
 def runs_its_guest(need: Need, node: NodeName) -> Obstacle | None:
@@ -342,7 +368,7 @@ def opens_its_isos(need: Need, node: NodeName) -> Obstacle | None:
 def has_its_processor_features(need: Need, node: NodeName) -> Obstacle | None:
     """Only a guest that keeps its memory relies on the features that it detected at boot."""
     vm = need.vm
-    if vm.spec.saved is None and need.arrival not in (Arrival.LIVE, Arrival.QUICK):
+    if not need.keeps_memory:
         return None
     refusal = processors.check(need.state, node, vm)
     if refusal is None:
@@ -351,13 +377,14 @@ def has_its_processor_features(need: Need, node: NodeName) -> Obstacle | None:
     assert agent is not None, node
     assert vm.spec.processor is not None, vm.name
     reason = processors.describe_host(vm.spec.processor, agent.hello.processor)
-    return Obstacle(refusal, reason, processors.remedy_for(vm.spec, agent.hello.processor))
+    remedy = processors.remedy_for(vm.spec, agent.hello.processor)
+    return Obstacle(refusal, reason, remedy, loses_memory=True)
 
 
 def has_its_machine_type(need: Need, node: NodeName) -> Obstacle | None:
     """Only a guest that keeps its memory needs the type with which it was started."""
     vm = need.vm
-    if vm.spec.saved is None and need.arrival not in (Arrival.LIVE, Arrival.QUICK):
+    if not need.keeps_memory:
         return None
     missing = machine_types.missing_type(need.state, node, vm.spec)
     if not missing:
@@ -367,7 +394,8 @@ def has_its_machine_type(need: Need, node: NodeName) -> Obstacle | None:
         f"lacks: {machine_types.REMEDY}."
     )
     refusal = Declined(ErrorCode.NO_LINUX, message, is_lab_limit=True)
-    return Obstacle(refusal, f"lacks the machine type {missing}", machine_types.REMEDY)
+    reason = f"lacks the machine type {missing}"
+    return Obstacle(refusal, reason, machine_types.REMEDY, loses_memory=True)
 
 
 def has_enough_processors(need: Need, node: NodeName) -> Obstacle | None:
@@ -380,13 +408,15 @@ def has_enough_processors(need: Need, node: NodeName) -> Obstacle | None:
     present = capacity.logical_processors(need.state, node)
     if present == 0 or needed <= present:
         return None
-    remedy = "lower the VM's processor_count, or use a node with more logical_processors"
+    change = _when_off(need, "lower the VM's processor_count")
+    remedy = f"use a node with more logical_processors, or {change}"
     message = (
         f"VM {vm.name} has {needed} virtual processors, but node {node} has only {present} "
         f"logical processors: {remedy}."
     )
     reason = f"has fewer than {needed} logical processors"
-    return Obstacle(Declined(ErrorCode.TOO_MANY_PROCESSORS, message), reason, remedy)
+    refusal = Declined(ErrorCode.TOO_MANY_PROCESSORS, message)
+    return Obstacle(refusal, reason, remedy, loses_memory=need.keeps_memory)
 
 
 def has_usable_volumes(need: Need, node: NodeName) -> Obstacle | None:
@@ -457,9 +487,10 @@ def has_room_to_save(need: Need, node: NodeName) -> Obstacle | None:
     if free is None or needed <= free:
         return None
     place = row.volume or row.name
-    remedy = "free up space, use a larger volume or give the VM less memory"
+    remedy = "free up space, use a larger volume"
     if state.cache.supports(Feature.OPTIONAL_SAVE_RESERVE):
-        remedy += ", or set its stop_action to ShutDown"
+        remedy += ", set its stop_action to ShutDown"
+    remedy += f", or {_when_off(need, 'give the VM less memory')}"
     message = (
         f"{place} has {format_size(free)} free, but VM {vm.name} needs {format_size(needed)}, "
         f"which includes the room to save its memory: {remedy}."

@@ -13,6 +13,7 @@ from protocol.checkpoints.tree import Checkpoint
 from protocol.error_codes import ErrorCode
 from protocol.names import NodeName, VmSpec
 from protocol.processors import KVM_FEATURE, PROCESSORS, Accelerator, Maker, Processor
+from protocol.remedies import Action, Remedy
 
 COMMON_FEATURES = {
     maker: frozenset.intersection(
@@ -81,12 +82,14 @@ def check(state: CoreState, node: NodeName, vm: VmRow) -> Declined | None:
     is_saved = vm.spec.saved is not None
     verb = "was saved" if is_saved else "runs"
     remedy = DISCARD_SAVED_STATE if is_saved else ""
+    host_of_vm = vm.owner if state.agents.by_node(vm.owner) else ""
+    discard = (Remedy((Action.DISCARD_STATE,), vm.name, host_of_vm),) if is_saved else ()
     if lacks_kvm(given, host):
         message = (
             f"VM {vm.name} {verb} under KVM, which node {node} does not use: "
             f"{remedy_for(vm.spec, host)}."
         )
-        return Declined(ErrorCode.OTHER_PROCESSOR, message, is_lab_limit=True)
+        return Declined(ErrorCode.OTHER_PROCESSOR, message, is_lab_limit=True, remedies=discard)
     if given.maker is not host.maker:
         message = (
             f"VM {vm.name} {verb} on a processor from {given.maker.value}, but node {node} has "
@@ -99,7 +102,7 @@ def check(state: CoreState, node: NodeName, vm: VmRow) -> Declined | None:
             f"of node {node} lacks (21502): "
             f"{remedy or 'turn it off and make it compatible'}."
         )
-    return Declined(ErrorCode.OTHER_PROCESSOR, message)
+    return Declined(ErrorCode.OTHER_PROCESSOR, message, remedies=discard)
 
 
 def check_revert(state: CoreState, vm: VmRow, checkpoint: Checkpoint) -> Declined | None:

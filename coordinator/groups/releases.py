@@ -6,9 +6,7 @@ A host runs only the VM versions of its own release. No VM is newer than the fun
 from dataclasses import replace
 
 from coordinator.requests import Declined
-from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
-from protocol.advice import advise
 from protocol.error_codes import ErrorCode
 from protocol.names import NodeName, VmName
 from protocol.vm_settings.table import DEFAULT_SETTINGS, StoredSettings
@@ -59,22 +57,15 @@ def describe_host(state: CoreState, node: NodeName) -> str:
     return f"runs Windows Server {release.title}, which supports {release.vm_version_range}"
 
 
-def _mismatch(state: CoreState, node: NodeName, settings: StoredSettings) -> str:
+def mismatch(state: CoreState, node: NodeName, settings: StoredSettings) -> str:
     version = version_of(state, settings)
     return f"its configuration version is {version}, but node {node} {describe_host(state, node)}"
 
 
-def remedy(vm: VmName) -> str:
-    return f"turn it off and update its version with {advise('vm upgrade', vm)}"
-
-
-def check(state: CoreState, node: NodeName, vm: VmRow) -> Declined | None:
-    """Decline if `node` lacks the VM's version."""
-    if runs(state, node, vm.settings):
-        return None
-    cause = _mismatch(state, node, vm.settings)
-    message = f"VM {vm.name} cannot run there: {cause}; {remedy(vm.name)}."
-    return Declined(ErrorCode.VM_VERSION, message)
+def runs_updated(state: CoreState, node: NodeName) -> bool:
+    """Return whether the node has the version that an update gives a VM."""
+    newest = state.cache.personality.release.vm_versions[-1]
+    return newest in release_of(state, node).release.vm_versions
 
 
 def check_new(
@@ -91,7 +82,7 @@ def check_new(
             f"{level.vm_version_range}"
         )
     elif nodes <= state.cache.nodes.keys() and not any(runs(state, n, settings) for n in nodes):
-        cause = _mismatch(state, min(nodes), settings)
+        cause = mismatch(state, min(nodes), settings)
     else:
         return None
     message = f"VM {vm} cannot be added: {cause}. Use another version, or hosts that have it."

@@ -30,6 +30,14 @@ def are_nodes_joining(state: CoreState) -> bool:
     return NodeState.JOINING in states and NodeState.UP not in states
 
 
+def is_normal(state: CoreState, vm: VmRow, kind: WaitKind) -> bool:
+    """Return whether the wait is part of a start or a failover, and so ends by itself."""
+    if kind is not WaitKind.VOLUME:
+        return kind is WaitKind.NORMAL
+    waited_s = _volume_wait_s(state, vm)
+    return waited_s is not None and waited_s < VOLUME_WAIT_S
+
+
 def explain(
     state: CoreState, vm: VmRow, reason: str, kind: WaitKind, *, is_preempted: bool
 ) -> tuple[str, LogEntry]:

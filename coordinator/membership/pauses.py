@@ -206,7 +206,7 @@ class EndDrain(InternalPlan):
 
 def _take_next_offline(state: CoreState, left: tuple[VmName, ...]) -> WriteSet | None:
     for vm in (state.cache.vms[name] for name in left):
-        if preconditions.check_vm_idle(vm) or preconditions.check_no_storage_move(vm):
+        if preconditions.check_vm_idle(state, vm) or preconditions.check_no_storage_move(vm):
             continue
         group = replace(state.cache.group(vm.name), move_to=None, retry_at=None)
         return WriteSet(
@@ -220,7 +220,11 @@ def _take_next_offline(state: CoreState, left: tuple[VmName, ...]) -> WriteSet |
 def _move_next_idle_group(state: CoreState, node: NodeName, drain: Drain) -> WriteSet | None:
     """Give one group that is not running to another node."""
     for vm in _groups_on(state, node):
-        if vm.live or preconditions.check_vm_idle(vm) or preconditions.check_no_storage_move(vm):
+        if (
+            vm.live
+            or preconditions.check_vm_idle(state, vm)
+            or preconditions.check_no_storage_move(vm)
+        ):
             continue
         other = _new_owner(state, vm, drain)
         if other is not None:
@@ -262,7 +266,7 @@ def _waived_rules(state: CoreState, vm: VmRow, drain: Drain) -> Iterator[set[Che
 def _idle_obstacle(state: CoreState, vm: VmRow) -> str:
     """Say why a group that is not running has no other owner."""
     refusal = (
-        preconditions.check_vm_idle(vm)
+        preconditions.check_vm_idle(state, vm)
         or preconditions.check_no_storage_move(vm)
         or requirements.check_may_leave(state, vm)
     )

@@ -23,8 +23,14 @@ from coordinator.txn.state import CoreState
 from coordinator.txn.writer import PART_ROWS, InternalPlan, WriteSet
 from protocol.error_codes import ErrorCode
 from protocol.names import Incarnation, NodeName
+from protocol.remedies import Action, Remedy
 
 STOPPED_MESSAGE = "The cluster is stopped: start it with `hvlab cluster start` or Start-Cluster."
+STOPPED = Declined(
+    ErrorCode.CLUSTER_STOPPED,
+    "The cluster is stopped: start it first.",
+    remedies=(Remedy((Action.START_CLUSTER,)),),
+)
 IGNORED = "the cluster was started with IgnorePersistentState"
 
 
@@ -70,9 +76,8 @@ class StopClusterPlan(Operation[StopCluster]):
             return preconditions.NO_CLUSTER
         if cluster.stopped and not cluster.started:
             return WriteSet()
-        if activity := _activity(core_state):
-            message = f"The cluster cannot stop during {activity}: cancel it or wait for it to end."
-            return Declined(ErrorCode.CLUSTER_BUSY, message, is_lab_limit=True)
+        if refusal := _check_idle(core_state):
+            return refusal
         stopped = replace(cluster, stopped=True, started=())
         return WriteSet(
             puts=((CLUSTER, stopped.data()),), log_entries=(entries.cluster_stopped(cluster.name),)
@@ -82,18 +87,26 @@ class StopClusterPlan(Operation[StopCluster]):
         return {"state": run_state(state).value}
 
 
-def _activity(state: CoreState) -> str:
-    """Name an operation in progress that a stop would interrupt, or return an empty string."""
+def _check_idle(state: CoreState) -> Declined | None:
+    """Decline during an operation that a stop would interrupt."""
+
+    def busy(activity: str, advice: str, remedies: tuple[Remedy, ...] = ()) -> Declined:
+        message = f"The cluster cannot stop during {activity}: {advice}."
+        return Declined(ErrorCode.CLUSTER_BUSY, message, is_lab_limit=True, remedies=remedies)
+
     cache = state.cache
     if attempts := [*cache.unclosed, *cache.queued]:
-        return f"migration attempt {min(attempts)}"
+        first = min(attempts)
+        return busy(f"migration attempt {first}", *preconditions.ending_attempt(state, first))
     for node in cache.nodes.values():
         if node.draining:
-            return f"the drain of node {node.name}"
+            resume = Remedy((Action.RESUME_NODE,), node.name)
+            advice = "wait for it to end, or resume the node"
+            return busy(f"the drain of node {node.name}", advice, (resume,))
     for vm in cache.vms.values():
         if preconditions.check_no_transfer(vm) or vm.is_moving_storage:
-            return f"the copy of the files of VM {vm.name}"
-    return ""
+            return busy(f"the copy of the files of VM {vm.name}", "wait for it to end")
+    return None
 
 
 def _left_offline(state: CoreState, reason_for: Callable[[VmRow], str]) -> WriteSet | None:

@@ -29,6 +29,7 @@ from coordinator.vms.node_shutdown import with_stop_actions
 from protocol.advice import describe_dead_node
 from protocol.error_codes import ErrorCode
 from protocol.names import Member, NodeName, NodeState
+from protocol.remedies import Action, Remedy
 from protocol.windows.personalities import Feature
 
 
@@ -233,8 +234,9 @@ class StartNodePlan(Operation[StartNode]):
 
     def _start_quarantined(self, row: NodeRow) -> WriteSet | Declined:
         if not self.body.clears_quarantine:
-            message = f"Node {row.name} is quarantined: {log.clear_remedy(row.name)}."
-            return Declined(ErrorCode.NODE_QUARANTINED, message)
+            message = f"Node {row.name} is quarantined: clear its quarantine."
+            clear = Remedy((Action.CLEAR_QUARANTINE,), row.name)
+            return Declined(ErrorCode.NODE_QUARANTINED, message, remedies=(clear,))
         started = replace(row, stopped=False, quarantined_until=None)
         log_entry = log.quarantine_ended(row.name, "an operator has cleared it")
         return WriteSet(puts=((node_key(row.name), started.data()),), log_entries=(log_entry,))

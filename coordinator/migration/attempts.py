@@ -32,6 +32,7 @@ from protocol.messages import BlackoutPart, RoundRecord
 from protocol.migration_notes import migration_notes
 from protocol.migration_options import MigrationOptions
 from protocol.names import AttemptId, Decision, Epoch, NetworkName, NodeName, Outcome, Priority
+from protocol.remedies import Action, Remedy
 from protocol.windows.personalities import Feature
 
 QUEUE_PRIORITIES = {3000: Priority.HIGH, 2000: Priority.MEDIUM}
@@ -185,7 +186,8 @@ class MigrateVmPlan(Operation[MigrateVm]):
             f"VM {self.body.vm} already has a queued migration, attempt {queued.id}: cancel it or "
             "wait for it to end."
         )
-        return Declined(ErrorCode.VM_QUEUED, message)
+        cancel = Remedy((Action.CANCEL_MIGRATION,), self.body.vm)
+        return Declined(ErrorCode.VM_QUEUED, message, remedies=(cancel,))
 
     def _row(self, state: CoreState, migration_options: MigrationOptions) -> AttemptRow:
         row = new_attempt_row(

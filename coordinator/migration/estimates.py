@@ -24,6 +24,7 @@ from coordinator.migration.predictions import (
     spread_data,
 )
 from coordinator.migration.savings import estimate_savings
+from coordinator.preconditions import not_running
 from coordinator.requests import Accepted, Declined, Request, Unknown
 from coordinator.storage.vm import requirements
 from coordinator.store.prediction_row import Prediction
@@ -332,7 +333,7 @@ def check_vm(state: CoreState, body: EstimateVm) -> Declined | None:
         return invalid
     if not vm.is_started:
         message = f"VM {vm.name} is Offline, so it has no writes to sample: start it first."
-        return Declined(ErrorCode.VM_OFF, message)
+        return not_running(vm, message)
     if refusal := requirements.check_source(state, vm):
         return refusal
     return None if body.target is None else check_target(state, vm, body.target, body.policy)

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from coordinator import preconditions
 from coordinator.connectivity.agents import Agent
 from coordinator.events import RequestId
+from coordinator.preconditions import not_running
 from coordinator.requests import Accepted, Declined, Request, Unknown
 from coordinator.txn.component import Component, Subscriptions
 from coordinator.txn.context import CoreContext
@@ -88,7 +89,7 @@ class Recordings(Component):
             return preconditions.unknown_vm(state, body.vm)
         if not vm.is_started:
             message = f"VM {vm.name} is Offline, so it has no writes to record: start it first."
-            return Declined(ErrorCode.VM_OFF, message)
+            return not_running(vm, message)
         agent = state.agents.by_incarnation(vm.owner, vm.owner_incarnation)
         return agent or preconditions.source_unreachable(vm)
 

@@ -96,7 +96,7 @@ def _users(state: CoreState, node: NodeName, name: str) -> list[VmRow] | Decline
     users = [vm for vm in rows if spellings(name, switches_of(vm.spec))]
     for vm in users:
         if refusal := (
-            preconditions.check_vm_idle(vm)
+            preconditions.check_vm_idle(state, vm)
             or preconditions.check_no_storage_move(vm)
             or (preconditions.check_no_migration(state, vm) if vm.name in moving else None)
         ):

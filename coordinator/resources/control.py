@@ -29,6 +29,7 @@ from coordinator.txn.state import CoreState
 from coordinator.txn.writer import PART_ROWS, RequestPlan, VmControl, WriteSet
 from coordinator.vms import group_operations as operations
 from coordinator.vms.groups import configuration_state
+from coordinator.vms.lifecycle import is_stuck
 from coordinator.vms.saving import (
     StopGroup,
     StopGroupPlan,
@@ -73,7 +74,7 @@ class SwitchResourcePlan(Operation[SwitchResource]):
 
     def _vm_resource(self, state: CoreState, vm: VmRow, part: str) -> WriteSet | Declined:
         if part == MACHINE and self.body.online:
-            is_on = vm.should_run
+            is_on = vm.should_run and not is_stuck(state, vm)
             start = operations.StartGroupPlan(self.request, operations.StartGroup(vm.name))
             return WriteSet() if is_on else start.prepare(state)
         if part == MACHINE:
@@ -131,7 +132,9 @@ def _set_disks(state: CoreState, disks: Sequence[DiskRow], online: bool) -> Writ
         return WriteSet() if online else WITNESS_STAYS_ONLINE
     users = [] if online else [vm for row in disks for vm in queries.vms_using(state, row)]
     for vm in users:
-        if refusal := preconditions.check_vm_idle(vm) or preconditions.check_no_storage_move(vm):
+        if refusal := preconditions.check_vm_idle(state, vm) or preconditions.check_no_storage_move(
+            vm
+        ):
             return refusal
     if running := [vm for vm in users if vm.on][: PART_ROWS // 2]:
         return WriteSet(
@@ -287,12 +290,14 @@ class FailResourcePlan(Operation[FailResource]):
         vm, part = named
         is_online = configuration_state(core_state, vm) is ResourceState.ONLINE
         if part == CONFIGURATION and is_online and not (vm.on or vm.live):
-            refusal = preconditions.check_vm_idle(vm) or preconditions.check_no_storage_move(vm)
+            refusal = preconditions.check_vm_idle(
+                core_state, vm
+            ) or preconditions.check_no_storage_move(vm)
             return refusal or fail_idle_configuration(core_state, vm, operations.INJECTED)
         if vm.phase is not VmPhase.ASSIGNED:
             message = f"Resource {self.body.resource} is not online: start group {vm.name} first."
-            return Declined(ErrorCode.VM_OFF, message)
-        if refusal := preconditions.check_vm_idle(vm):
+            return preconditions.not_running(vm, message)
+        if refusal := preconditions.check_vm_idle(core_state, vm):
             return refusal
         owner = core_state.agents.by_incarnation(vm.owner, vm.owner_incarnation)
         if owner is None or vm.unmonitored_at is not None:

@@ -50,7 +50,7 @@ class MaintainDiskPlan(Operation[MaintainDisk]):
         running = []
         for name in queries.users_of(core_state, row.volume) if self.body.on else ():
             vm = core_state.cache.vms[name]
-            if refusal := preconditions.check_vm_idle(vm):
+            if refusal := preconditions.check_vm_idle(core_state, vm):
                 return refusal
             if not vm.on:
                 continue

@@ -262,7 +262,7 @@ class StartGroupPlan(Operation[StartGroup]):
             message = (
                 f"Group {vm.name} is on the paused node {vm.owner}: resume it, or move the group."
             )
-            return Declined(ErrorCode.NODE_PAUSED, message)  # MS-CMRP 3.1.4.2.50
+            return preconditions.node_paused(vm.owner, message)  # MS-CMRP 3.1.4.2.50
         return StartVmPlan(self.request, StartVm(self.body.group)).prepare(core_state)
 
     def answer(self, state: CoreState) -> dict[str, object]:
@@ -295,7 +295,9 @@ class MoveGroupPlan(Operation[MoveGroup]):
         vm = find_group(core_state, self.body.group)
         if isinstance(vm, Declined):
             return vm
-        if refusal := preconditions.check_vm_idle(vm) or self._check_type(core_state, vm):
+        if refusal := preconditions.check_vm_idle(core_state, vm) or self._check_type(
+            core_state, vm
+        ):
             return refusal
         if self.body.type is not None and vm.phase is VmPhase.ASSIGNED:
             shutdown_s = _SHUTDOWN_TIMEOUTS_S.get(self.body.type, 0.0)

@@ -7,7 +7,7 @@ from coordinator import preconditions, unemulated
 from coordinator.drives import firmware
 from coordinator.eventlog import entries
 from coordinator.eventlog import placement as rule_entries
-from coordinator.groups import dynamic_memory, placement_rules, releases
+from coordinator.groups import dynamic_memory, placement_rules, releases, waits
 from coordinator.groups.capacity import takes_memory
 from coordinator.groups.ownership import (
     Puts,
@@ -17,7 +17,7 @@ from coordinator.groups.ownership import (
     group_puts,
     mark_placed,
 )
-from coordinator.groups.placement import Candidates, advice
+from coordinator.groups.placement import Candidates
 from coordinator.groups.placement_rules import Arrival
 from coordinator.groups.restarting import reset_failures
 from coordinator.groups.rules import affinity, preemption, start_order
@@ -41,7 +41,7 @@ from coordinator.storage.volumes import reserve
 from coordinator.storage.volumes.placement import assign_volume
 from coordinator.store.disk_rows import disk_key
 from coordinator.store.group_rows import GroupRow, group_key
-from coordinator.store.rows import VIEW, VmRow, node_key, vm_key
+from coordinator.store.rows import VIEW, VmPhase, VmRow, node_key, vm_key
 from coordinator.store.rule_rows import Reservation, Waiting
 from coordinator.store.tombstones import deleted_key
 from coordinator.txn.operation import Operation
@@ -55,12 +55,14 @@ from protocol.names import (
     DiskFile,
     Epoch,
     NodeName,
+    NodeState,
     ResourceState,
     VmDisk,
     VmName,
     VmSpec,
 )
 from protocol.naming import same_file
+from protocol.remedies import Action
 from protocol.vm_files import ANY_VHDX, is_vhdx
 from protocol.workload import find_unused_option
 
@@ -330,13 +332,13 @@ class DeleteVmPlan(Operation[DeleteVm]):
         if vm is None:
             return preconditions.unknown_vm(core_state, self.body.vm)
         if not vm.is_off:
-            message = f"VM {vm.name} is not off: stop it and wait until it is Offline."
-            return Declined(ErrorCode.VM_ON, message)
-        if refusal := preconditions.check_vm_idle(_without_merge(vm)):
+            return preconditions.not_off(vm, "stop it and wait until it is Offline")
+        if refusal := preconditions.check_vm_idle(core_state, _without_merge(vm)):
             return refusal
         if vm.spec.saved is not None and vm.spec.saved.node:
             message = f"Node {vm.owner} has the saved state of VM {vm.name}: discard it first."
-            return Declined(ErrorCode.VM_SAVED, message)
+            discard = preconditions.vm_remedy(vm, Action.DISCARD_STATE)
+            return Declined(ErrorCode.VM_SAVED, message, remedies=(discard,))
         if refusal := preconditions.check_no_disk_job(core_state, vm):
             return refusal
         held = vm.checkpoints
@@ -417,11 +419,32 @@ def _refuse_start(state: CoreState, vm: VmRow) -> WriteSet | Declined:
         return WriteSet(log_entries=(log_entry,), answer=cause.obstacle.refusal)
     # The cmdlets wait for this code to pass, as after a start of the cluster, when no node is Up.
     is_reached = any(requirements.has_access(state, node, vm.spec) for node in state.cache.nodes)
-    if not (is_reached and requirements.may_start(state, vm.spec)):
+    is_paused = unplaced.cause and cause.obstacle.refusal.code is ErrorCode.NODE_PAUSED
+    if not is_paused and not (is_reached and requirements.may_start(state, vm.spec)):
         message = f"VM {vm.name} cannot start: {reason}. See hvlab csv show."
         return Declined(ErrorCode.VOLUME_OFFLINE, message)
-    message = f"VM {vm.name} cannot start: {reason}. {advice(cause.obstacle)}"
-    return replace(cause.obstacle.refusal, message=message)
+    return candidates.refuse(f"VM {vm.name} cannot start: {reason}.", cause)
+
+
+def _may_be_placed_soon(state: CoreState, vm: VmRow) -> bool:
+    """Return whether the reconciler will place the VM, although no node takes it now.
+
+    A node may have to report its first lease, reach the VM's volume or make room.
+    """
+    return bool(
+        state.awaits_quorum or choose_node(state, vm, soon=True) or preemption.choose(state, vm)
+    )
+
+
+def is_stuck(state: CoreState, vm: VmRow) -> bool:
+    """Return whether the VM waits for a node, and nothing that is under way will give it one."""
+    if vm.phase is not VmPhase.UNPLACED or not vm.waiting:
+        return False
+    if vm.waiting_status in (Waiting.DEPENDENCIES, Waiting.TURN) or _may_be_placed_soon(state, vm):
+        return False
+    if any(state.node_state(node) is NodeState.JOINING for node in state.cache.nodes):
+        return False
+    return not waits.is_normal(state, vm, explain_unplaced(state, vm).kind)
 
 
 class StartVmPlan(VmStatePlan[StartVm]):
@@ -432,6 +455,9 @@ class StartVmPlan(VmStatePlan[StartVm]):
         if vm is None:
             return preconditions.unknown_vm(core_state, self.body.vm)
         resumes_paused = self.body.resumes_paused and vm.spec.saved is not None
+        lifts_pause = vm.resumes_paused and not resumes_paused  # that counts for a later start
+        if not lifts_pause and is_stuck(core_state, vm):
+            return _refuse_start(core_state, vm)
         if vm.should_run and vm.resumes_paused != resumes_paused:
             row = replace(vm, resumes_paused=resumes_paused)
             return WriteSet(puts=((vm_key(vm.name), row.data()),))
@@ -457,13 +483,7 @@ class StartVmPlan(VmStatePlan[StartVm]):
         breaks_rules = affinity.Preferences(core_state.cache, group).broken_on(vm.owner)
         stays = not breaks_rules and Candidates(core_state, wanted, Arrival.START).accepts(vm.owner)
         node = vm.owner if stays else choose_node(core_state, wanted)
-        if node is None and (
-            core_state.awaits_quorum
-            or choose_node(core_state, wanted, soon=True)
-            or preemption.choose(core_state, wanted)
-        ):
-            # The reconciler places it, once a node has reported its first lease, has reached the
-            # VM's volume or has made room.
+        if node is None and _may_be_placed_soon(core_state, wanted):
             return WriteSet(puts=((vm_key(vm.name), wanted.data()), *group_puts(core_state, group)))
         if node is None:
             return _refuse_start(core_state, wanted)
@@ -522,7 +542,7 @@ def write_stop(
     if not vm.on and not (vm.live and (vm.saves or (vm.shutdown_s and not shutdown_s))):
         message = f"VM {vm.name} is already off or stopping."
         return Declined(ErrorCode.VM_OFF, message)
-    if refusal := preconditions.check_vm_idle(vm):
+    if refusal := preconditions.check_vm_idle(state, vm):
         return refusal
     row = replace(
         vm,

@@ -43,7 +43,7 @@ def write_change(state: CoreState, old: VmRow, new: VmRow, summary: str) -> Writ
         return preconditions.check_no_hot_plug(old) or WriteSet(
             puts=((vm_key(old.name), new.data()),), log_entries=log_entries
         )
-    refusal = preconditions.check_vm_idle(old)
+    refusal = preconditions.check_vm_idle(state, old)
     if old.live:
         refusal = refusal or preconditions.check_no_storage_move(old) or _check_owner(state, old)
         new = replace(new, revision=old.revision + 1)

@@ -8,6 +8,7 @@ from typing import Any
 
 from coordinator import preconditions
 from coordinator.events import RequestId
+from coordinator.preconditions import vm_remedy
 from coordinator.requests import Accepted, Declined, Request
 from coordinator.store import ids
 from coordinator.store.rows import VmRow
@@ -18,6 +19,7 @@ from coordinator.vms import load
 from coordinator.vms.reconfigure import SetVmPlan
 from protocol.error_codes import ErrorCode
 from protocol.names import VmName
+from protocol.remedies import Action
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,8 +112,9 @@ class Metering(Component):
         if vm is None:
             return preconditions.unknown_vm(self._context.state, body.vm)
         if not vm.settings.resource_metering:
-            message = f"VM {vm.name} is not metered: run Enable-VMResourceMetering first."
-            return Declined(ErrorCode.NOT_METERED, message)
+            message = f"VM {vm.name} is not metered: enable its resource metering first."
+            enable = vm_remedy(vm, Action.ENABLE_METERING)
+            return Declined(ErrorCode.NOT_METERED, message, remedies=(enable,))
         report = self._sample(vm).data()
         if body.resets:
             self._end_period(vm)

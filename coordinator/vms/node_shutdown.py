@@ -90,7 +90,7 @@ def _is_going_down(state: CoreState, row: NodeRow) -> bool:
 
 def _leave_offline(state: CoreState, vm: VmRow) -> WriteSet | None:
     """Take a group offline for good if it does not start with the cluster."""
-    if not vm.on or preconditions.check_vm_idle(vm):
+    if not vm.on or preconditions.check_vm_idle(state, vm):
         return None
     group = state.cache.group(vm.name)
     if group.number("Priority") and group.number("PersistentState"):

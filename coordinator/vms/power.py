@@ -21,6 +21,7 @@ from coordinator.vms.lifecycle import VmStatePlan, write_stop
 from protocol import messages
 from protocol.error_codes import ErrorCode
 from protocol.names import Epoch, Hold, VmName
+from protocol.remedies import Action
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,12 +57,12 @@ def _write_paused(state: CoreState, name: VmName, is_paused: bool) -> WriteSet |
     if vm is None:
         return preconditions.unknown_vm(state, name)
     if not vm.is_started:
-        return Declined(ErrorCode.VM_OFF, f"VM {name} is not running: start it first.")
+        return preconditions.not_running(vm, f"VM {name} is not running: start it first.")
     if vm.paused == is_paused:
         code = ErrorCode.VM_PAUSED if is_paused else ErrorCode.NOT_PAUSED
         shown = "already" if is_paused else "not"
         return Declined(code, f"VM {name} is {shown} paused.")
-    if refusal := preconditions.check_vm_idle(vm) or _check_owner(state, vm):
+    if refusal := preconditions.check_vm_idle(state, vm) or _check_owner(state, vm):
         return refusal
     entry = power_entries.paused if is_paused else power_entries.resumed
     return WriteSet(
@@ -87,29 +88,23 @@ class ShutDownVmPlan(VmStatePlan[ShutDownVm]):
         vm = core_state.cache.vms.get(self.body.vm)
         if vm is None:
             return preconditions.unknown_vm(core_state, self.body.vm)
+        turn_off = preconditions.vm_remedy(vm, Action.TURN_OFF_VM)
         if vm.phase is VmPhase.STOPPING and vm.saves:
             message = f"VM {vm.name} is being saved: wait for that, or turn it off."
             return Declined(ErrorCode.VM_PENDING, message)
         if vm.on and vm.paused:
             message = f"VM {vm.name} is paused: resume it, or turn it off."
-            return Declined(ErrorCode.VM_PAUSED, message)
-        if vm.phase is VmPhase.ASSIGNED and (reason := _missing_service(vm)):
+            resume = preconditions.vm_remedy(vm, Action.RESUME_VM)
+            return Declined(ErrorCode.VM_PAUSED, message, remedies=(resume, turn_off))
+        if vm.phase is VmPhase.ASSIGNED and (reason := preconditions.missing_shutdown_service(vm)):
             code = (
                 ErrorCode.NO_SHUTDOWN_SERVICE
                 if vm.settings.shutdown_service
                 else ErrorCode.SHUTDOWN_DISABLED
             )
-            return Declined(code, f"VM {vm.name} cannot shut down, as {reason}: turn it off.")
+            message = f"VM {vm.name} cannot shut down, as {reason}: turn it off."
+            return Declined(code, message, remedies=(turn_off,))
         return write_stop(core_state, vm, self.body.timeout_s)
-
-
-def _missing_service(vm: VmRow) -> str:
-    """Return why the guest cannot be asked to shut down, or an empty string."""
-    if not vm.settings.shutdown_service:
-        return "its integration service Shutdown is disabled"
-    if vm.spec.guest is not None and not vm.spec.guest.has_services:
-        return "only the built-in Linux has integration services"
-    return ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -170,7 +165,7 @@ class PowerReconciler:
         epoch, since = self._shutting_down_since.get(row.name, (None, 0.0))
         if epoch != row.epoch:
             self._shutting_down_since[row.name] = row.epoch, (since := state.now)
-        reason = _missing_service(row)
+        reason = preconditions.missing_shutdown_service(row)
         if state.now - since >= timeout_s:
             reason = f"it was still running after {timeout_s:g} s"
         if reason:

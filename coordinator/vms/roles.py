@@ -180,7 +180,7 @@ class RemoveRole(RequestPlan):
                 "export the VM and import it onto a shared volume first."
             )
             return Declined(ErrorCode.DEDICATED_DISK, message, is_lab_limit=True)
-        refusal = preconditions.check_vm_idle(vm) or preconditions.check_no_migration(
+        refusal = preconditions.check_vm_idle(core_state, vm) or preconditions.check_no_migration(
             core_state, vm
         )
         if refusal is not None:

@@ -23,17 +23,15 @@ from coordinator.store.rule_rows import Reservation
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, VmControl, WriteSet
 from coordinator.vms.lifecycle import VmStatePlan, clear_persistent_state, write_stop
-from protocol.advice import advise
 from protocol.error_codes import ErrorCode
 from protocol.names import Epoch, Incarnation, ResourceState, VmName
+from protocol.remedies import Action
 
 
 def not_clustered(vm: VmRow) -> Declined:
-    message = (
-        f"VM {vm.name} is not clustered, so it has no group: make it highly available with "
-        f"`{advise('vm make-ha', vm.name)}`."
-    )
-    return Declined(ErrorCode.UNKNOWN_GROUP, message)
+    message = f"VM {vm.name} is not clustered, so it has no group: make it highly available."
+    make_ha = preconditions.vm_remedy(vm, Action.MAKE_HA)
+    return Declined(ErrorCode.UNKNOWN_GROUP, message, remedies=(make_ha,))
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,8 +67,8 @@ def _write_save(
 def _check_running(state: CoreState, vm: VmRow) -> Declined | None:
     if not vm.is_started:
         message = f"VM {vm.name} is not running, so there is no memory to save: start it first."
-        return Declined(ErrorCode.VM_OFF, message)
-    if refusal := preconditions.check_vm_idle(vm) or preconditions.check_no_storage_move(vm):
+        return preconditions.not_running(vm, message)
+    if refusal := preconditions.check_vm_idle(state, vm) or preconditions.check_no_storage_move(vm):
         return refusal
     owner = state.agents.by_incarnation(vm.owner, vm.owner_incarnation)
     if owner is None or vm.unmonitored_at is not None:
@@ -111,7 +109,7 @@ def write_offline(
     """
     group = state.cache.group(vm.name)
     if _is_to_be_saved(state, vm):
-        if refusal := preconditions.check_vm_idle(vm):
+        if refusal := preconditions.check_vm_idle(state, vm):
             return refusal
         return _write_save(state, vm, configuration) if vm.on else WriteSet()
     return write_stop(state, vm, shutdown_timeout_s(vm, group), configuration)

@@ -27,6 +27,7 @@ from protocol.checkpoints.tree import Tree
 from protocol.error_codes import ErrorCode
 from protocol.names import NO_VOLUME, Epoch, NodeName, Outcome, SavedState, VmName
 from protocol.processors import find_exported
+from protocol.remedies import Action
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,8 +59,12 @@ class ExportVmPlan(Operation[ExportVm]):
             return preconditions.unknown_vm(core_state, self.body.vm)
         if not vm.is_off:
             message = f"VM {vm.name} is not off: save it or stop it, then export it."
-            return Declined(ErrorCode.VM_ON, message)
-        if refusal := preconditions.check_vm_idle(vm) or requirements.check_no_missing_disks(vm):
+            save = preconditions.vm_remedy(vm, Action.SAVE_VM)
+            remedies = (save, *preconditions.ways_to_turn_off(vm)) if vm.is_started else ()
+            return Declined(ErrorCode.VM_ON, message, remedies=remedies)
+        if refusal := preconditions.check_vm_idle(
+            core_state, vm
+        ) or requirements.check_no_missing_disks(vm):
             return refusal
         if refusal := preconditions.check_no_disk_job(core_state, vm):
             return refusal

@@ -8,8 +8,10 @@ from protocol.client.errors import (
     LabError,
     LeaderWithoutTls,
     Refused,
+    RequestRefused,
     ServerError,
     Unreachable,
+    python_message,
 )
 from protocol.client.gaps import ACCEPTED_FILE, Gap, join_names
 from protocol.client.io.api_client import RETRY_TIMEOUT_S, ApiClient
@@ -70,6 +72,7 @@ __all__ = [
     "LeaderWithoutTls",
     "PipedChild",
     "Refused",
+    "RequestRefused",
     "ServerError",
     "Site",
     "Transport",
@@ -85,6 +88,7 @@ __all__ = [
     "kill_group",
     "pack_files",
     "private_network",
+    "python_message",
     "read_calls",
     "require_units",
     "start_child",

@@ -8,8 +8,10 @@ from hvlab._shared import (
     ApiClient,
     ErrorCode,
     LeaderWithoutTls,
+    RequestRefused,
     ServerError,
     Transport,
+    python_message,
 )
 from hvlab.errors import Inconclusive, Refused, Unreachable, is_expected
 
@@ -44,5 +46,7 @@ async def _with_public_errors(request: Awaitable[Any]) -> Any:
         raise Inconclusive(str(error), error.code) from None
     except Unreachable as error:
         raise Unreachable(str(error), error.code) from None
+    except RequestRefused as error:
+        raise Refused(python_message(error.body["error"]), error.code) from None
     except Refused as error:
         raise Refused(str(error), error.code) from None

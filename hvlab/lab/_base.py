@@ -1,14 +1,13 @@
 """What all parts of `Lab` share: its state, and how it runs a command."""
 
-import contextlib
 import os
-from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Iterable, Mapping
 from pathlib import Path
 from typing import Any
 from urllib.parse import quote
 
 from hvlab._shared import Command
-from hvlab.errors import LabError, in_python_terms, is_expected
+from hvlab.errors import is_expected
 from hvlab.io.api import Api
 from hvlab.io.guest_ports import PortForwards
 from hvlab.lab._check import Check
@@ -118,11 +117,3 @@ class LabBase:
     async def _vm_row(self, name: str) -> Mapping[str, Any]:
         row: Mapping[str, Any] = await self._api.get(f"/vms/{quote(name, safe='')}")
         return row
-
-
-@contextlib.contextmanager
-def _python_terms() -> Iterator[None]:
-    try:
-        yield
-    except LabError as error:
-        raise in_python_terms(error) from None

@@ -15,7 +15,7 @@ from hvlab.faults import (
     FaultOptions,
     check_arguments,
 )
-from hvlab.lab._base import LabBase, _python_terms
+from hvlab.lab._base import LabBase
 from hvlab.lab._connection import as_flags
 
 __tracebackhide__ = is_expected
@@ -43,8 +43,7 @@ class LabFaults(LabBase):
             return await self._hold(kind, target, options)
         has_subcommand = is_command or kind in UNDO_COMMANDS
         words = [kind] if has_subcommand else ["add", kind]
-        with _python_terms():
-            reply = await self.run("fault", *words, *filter(None, [target]), *as_flags(options))
+        reply = await self.run("fault", *words, *filter(None, [target]), *as_flags(options))
         fault = Fault(kind, target, reply.get("id", 0), self._heal_listed)
         if fault.id:
             self._lifetime.injected.append(fault)
@@ -153,5 +152,4 @@ class LabFaults(LabBase):
         site = await in_thread(self._connection.find_site)
         words = [*site.selector, *as_flags(options)]
         fault = ArmedFault(kind, target, words, site.env, site.module("lab"), self._heal_listed)
-        with _python_terms():
-            return await self._lifetime.faults.add(self._lifetime.calls.watch(fault))
+        return await self._lifetime.faults.add(self._lifetime.calls.watch(fault))

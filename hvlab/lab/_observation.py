@@ -11,7 +11,7 @@ from hvlab._plugin.progress import Wait
 from hvlab._shared import in_thread
 from hvlab.clients import Clients
 from hvlab.errors import Inconclusive, NotSeen, Refused, Unreachable, is_expected
-from hvlab.lab._base import LabBase, _python_terms
+from hvlab.lab._base import LabBase
 from hvlab.lab._disruptions import read_account
 from hvlab.state import ClusterState, Disruption, Event, Vm, cluster_state, read
 
@@ -130,8 +130,7 @@ class LabObservation(LabBase):
         observer = (await in_thread(self._connection.find_site)).observer()
         clients = Clients()
         try:
-            with _python_terms():
-                await in_thread(lambda: observer.ask("clients", vm, str(connections)))
+            await in_thread(lambda: observer.ask("clients", vm, str(connections)))
             yield clients
             result = await in_thread(lambda: observer.ask("stop"))
             clients._result = result

@@ -14,6 +14,7 @@ import json
 import shutil
 from collections.abc import Awaitable, Callable, Collection, Iterator, Sequence
 from dataclasses import asdict, dataclass, replace
+from http import HTTPStatus
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -373,8 +374,12 @@ async def _let_run(guest: _Guest, kept: KeptVm) -> None:
                 await guest.post("pause")
         return
     if row["state"] != "Online":  # it waits for memory or another VM, and is to run once it starts
-        with _unless_already(ErrorCode.VM_ON):
-            await guest.start(is_paused=False)
+        try:
+            await guest.cluster.post(path("vms", guest.name, "start"))
+        except RequestRefused as refusal:
+            # Without a pause to lift, the answer is vm-on, or the obstacle that it waits for.
+            if refusal.status != HTTPStatus.CONFLICT:
+                raise
         if not (await guest.cluster.vm(guest.name))["paused"]:
             return
     with _unless_already(ErrorCode.NOT_PAUSED):

@@ -20,6 +20,7 @@ from lab.faults.interface import Fault, wait_for_effect
 from lab.process.procfs import stat
 from protocol.advice import advise
 from protocol.api.vms import Vm
+from protocol.remedies import NEW_LINUX_VM
 from protocol.vm_switch import vm_identity
 
 RESUME_TIMEOUT_S = 2.0
@@ -56,7 +57,9 @@ class GuestFault(Fault):
         vm = self._vm
         name = vm["name"]
         if vm["guest"] != "linux":
-            raise LabError(f"{name} has a synthetic guest: {self._synthetic_remedy(name)}")
+            advice = f"{self._synthetic_remedy(name)}, or create a Linux VM"
+            message = f"{name} has a synthetic guest: {advice}"
+            raise LabError(message, remedies=(NEW_LINUX_VM,))
         self._check_guest(vm)
         if vm["paused"]:
             raise LabError(f"{name} is paused: run {advise('vm resume', name)} first")
@@ -137,7 +140,7 @@ class ShiftClock(GuestFault):
 
     def _synthetic_remedy(self, name: str) -> str:
         command = advise("fault clock", self._vm["node"], rate=1.01)
-        return f"create it with --guest linux, or change its node's clock with {command}"
+        return f"change its node's clock with {command}"
 
     def __post_init__(self) -> None:
         if abs(self.offset_s) > SHIFT_MAX_S:

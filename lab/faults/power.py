@@ -76,6 +76,11 @@ def _has_unsaved_memory(vm: Data) -> bool:
     return vm["state"] != "OnlinePending" or vm.get("uptime_s") is not None
 
 
+def _waits_for_node(vm: Data) -> bool:
+    should_run = vm["clustered"] and vm["wish"] == "on"
+    return bool(should_run and vm["state"] == "Offline" and vm["reason"])
+
+
 class NodePower:
     """The power operations of one node."""
 
@@ -96,6 +101,10 @@ class NodePower:
         self._lost_with_quorum: list[str] | None = None
         """Those of `left_without_quorum` that lost their memory, once a restart has shown it."""
 
+        self._stranded: dict[str, str] = {}
+        """After a shutdown: why each of the node's groups that should run has no other node."""
+
+        self._is_restart = False
         self._event_before = 0
         self._unanswered = ""
         """Why the cluster could not say what became of the node's VMs, if it could not."""
@@ -103,7 +112,7 @@ class NodePower:
     def error(self) -> CliError | None:
         """Return the error of a shutdown that has lost memory, or may have."""
         unknown = self._describe_unknown()
-        return loss_error(self.memory_given_up) or (Inconclusive(*unknown) if unknown else None)
+        return loss_error(self.memory_given_up) or (Inconclusive(unknown[0]) if unknown else None)
 
     def _describe_unknown(self) -> list[str]:
         if not self._unanswered:
@@ -115,8 +124,11 @@ class NodePower:
         ]
 
     def warnings(self) -> list[str]:
-        """Return a sentence for each kind of memory that was given up, or is about to be."""
+        """Return sentences about the VMs that wait, and about memory that is given up."""
         lines = [*describe_given_up(self.memory_given_up), *self._describe_unknown()]
+        lines += [f"VM {vm} is left without a node: {why}." for vm, why in self._stranded.items()]
+        if self._stranded:
+            lines.append(f"{advise('power on', self.node)} brings the node back.")
         if self._lost_with_quorum:
             loss = f"{', '.join(self._lost_with_quorum)} was lost"
         elif self._lost_with_quorum is None and self.left_without_quorum:
@@ -156,6 +168,7 @@ class NodePower:
 
     async def restart(self, on_boot: Callable[[], None] | None = None) -> None:
         """With `on_boot`, which is called once the node answers, the service starts late."""
+        self._is_restart = True
         had_quorum = await self._has_quorum()
         await self.shut_down()
         await asyncio.sleep(OFF_S)
@@ -247,6 +260,7 @@ class NodePower:
         """Get the VMs off the node, and note those whose memory is not kept."""
         newest = await cluster.get("/log", limit=1)
         self._event_before = newest[-1]["index"] if newest else 0
+        own = {vm["name"] for vm in await cluster.vms() if vm["node"] == self.node}
         ends_quorum = False
         try:
             await self._stop_service(cluster)
@@ -255,7 +269,11 @@ class NodePower:
             ends_quorum = code == ErrorCode.QUORUM_WOULD_BE_LOST
             if ends_quorum or code == ErrorCode.CLUSTER_STOPPED:
                 await self._stop_vms(cluster)
-        for vm in filter(_has_unsaved_memory, await cluster.get("/vms")):
+        vms = await cluster.get("/vms")
+        if not (ends_quorum or self._is_restart):
+            waiting = filter(_waits_for_node, vms)
+            self._stranded = {vm["name"]: vm["reason"] for vm in waiting if vm["name"] in own}
+        for vm in filter(_has_unsaved_memory, vms):
             if vm["node"] == self.node:
                 reason = f"The cluster could not stop VM {vm['name']} before {self.node} went down."
                 self.memory_given_up.append({"vm": vm["name"], "memory": "lost", "reason": reason})

@@ -14,6 +14,7 @@ from protocol.advice import advise
 from protocol.api.vms import Vm
 from protocol.io import timeouts
 from protocol.naming import resolve
+from protocol.remedies import NEW_LINUX_VM
 from protocol.vm_switch import vm_identity
 
 LOOKUP_TIMEOUT_S = 10.0
@@ -111,7 +112,8 @@ def switch_targets(
         if name in guests:
             raise UnknownNode(
                 f"{name} has a synthetic guest, and link faults take only Linux VMs: name its "
-                "node, or create the VM with --guest linux"
+                "node, or create a Linux VM",
+                remedies=(NEW_LINUX_VM,),
             )
         if targets:  # otherwise the fault refuses it as an unknown host
             hint = did_you_mean(name, [*hosts, *targets])

@@ -13,6 +13,8 @@ LabError
 from collections.abc import Mapping
 from typing import Any, ClassVar
 
+from protocol.remedies import Remedy, as_python, as_shell, read_remedies, with_remedies
+
 EXIT_OK, EXIT_FAILED, EXIT_USAGE, EXIT_NO_API, EXIT_INCONCLUSIVE = 0, 1, 2, 3, 4
 
 
@@ -32,10 +34,21 @@ class LabError(Exception):
     is_internal: ClassVar[bool] = False
     """Whether the cause is a bug in hvlab, which the general codes do not tell."""
 
-    def __init__(self, sentence: str, code: str = "") -> None:
+    remedies: tuple[Remedy, ...] = ()
+
+    def __init__(self, sentence: str, code: str = "", remedies: tuple[Remedy, ...] = ()) -> None:
         super().__init__(sentence)
+        self.remedies = remedies
         if code:
             self.code = code
+
+    @property
+    def sentence(self) -> str:
+        """The message without the commands of its remedies."""
+        return super().__str__()
+
+    def __str__(self) -> str:
+        return with_remedies(self.sentence, self.remedies, as_shell)
 
 
 class CliError(LabError):
@@ -65,7 +78,7 @@ class RequestRefused(Refused):
     """The cluster refused the request. `body` is its full response."""
 
     def __init__(self, status: int, code: str, message: str, body: Mapping[str, Any]) -> None:
-        super().__init__(message, code)
+        super().__init__(message, code, read_remedies(body.get("error", {})))
         self.status = status
         self.body = body
 
@@ -126,6 +139,11 @@ def error_for_response(status: int, code: str, message: str, body: Mapping[str, 
     if status >= 500 and status != 503:
         return ServerError(message, code)
     return RequestRefused(status, code, message, body)
+
+
+def python_message(error: Mapping[str, Any]) -> str:
+    """Return the message of an error's JSON for a caller of `Lab`."""
+    return with_remedies(error["message"], read_remedies(error), as_python)
 
 
 def is_lab_error(failure: Any) -> bool:

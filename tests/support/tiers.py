@@ -35,6 +35,7 @@ COSTLY_FILES = {
     "tests/agent/migration/postcopy/io/test_target.py",
     "tests/agent/storage/vhd/io/test_crashes.py",
     "tests/agent/vm/io/test_disk_attachment.py",
+    "tests/coordinator/io/api/test_remedies.py",
     "tests/coordinator/txn/test_large_plans.py",
     "tests/lab/net/links/test_queues.py",
     "tests/lab/verify/recording/test_simulated.py",

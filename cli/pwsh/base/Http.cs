@@ -136,7 +136,7 @@ static class Http
             >= 500 => (ErrorCategory.NotSpecified, HvlabException.ExitInconclusive),
             _ => (ErrorCategory.InvalidOperation, HvlabException.ExitFailed),
         };
-        var refusal = new HvlabException(error.Str("code"), error.Str("message"), category)
+        var refusal = new HvlabException(error.Str("code"), Remedies.Describe(error), category)
         {
             Status = status,
             Body = body,

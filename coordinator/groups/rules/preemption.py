@@ -60,7 +60,9 @@ def _holders(state: CoreState, node: NodeName) -> tuple[int, list[Holder]]:
         elif vm.is_off or vm.waiting_status is Waiting.DEPENDENCIES:
             holders += [Holder(IDLE, vm)] if held_bytes(state, vm) else []
         elif vm.held_bytes and vm.clustered and vm.on and not is_moving:
-            is_busy = preconditions.check_vm_idle(vm) or preconditions.check_no_storage_move(vm)
+            is_busy = preconditions.check_vm_idle(state, vm) or preconditions.check_no_storage_move(
+                vm
+            )
             if not is_busy and vm.reservation is not Reservation.SPARED:
                 holders.append(Holder(state.priority_of(vm.name), vm))
     holders.sort(

@@ -8,11 +8,12 @@ from coordinator import error_numbers
 from coordinator.drives.probes import RefreshIsos
 from coordinator.history.retention import migration_retention
 from coordinator.io.api.pacing import Pacer
+from coordinator.io.api.remedies import with_feasible_remedies
 from coordinator.io.api.route import Reply, error, refusal_reply, to_reply
 from coordinator.io.driver import Backend
 from coordinator.jobs.disks import DiskJob
 from coordinator.membership.pauses import PauseNode
-from coordinator.membership.shutdown import STOPPED_MESSAGE, RunState
+from coordinator.membership.shutdown import STOPPED, RunState
 from coordinator.migration.estimates import EstimateDrain, EstimateVm
 from coordinator.migration.migrate_request import MigrateVm
 from coordinator.requests import Accepted, Declined, Request, Response, Unknown
@@ -106,6 +107,8 @@ class CoreClient:
                 response = await self._ask_in_time(request)
             else:
                 response = await self._ask_when_free(request)
+            if isinstance(response, Declined):
+                response = await with_feasible_remedies(response, self._ask_in_time)
         except TimeoutError:
             return TIMED_OUT
         if isinstance(response, Declined) and response.code in error_numbers.CODES:
@@ -173,7 +176,7 @@ class CoreClient:
         if status["cluster"] is None:
             return self.no_cluster()
         if status["state"] != RunState.RUNNING.value:
-            return error(ErrorCode.CLUSTER_STOPPED, STOPPED_MESSAGE)
+            return refusal_reply(STOPPED)
         if status["leader"] is None or not status["quorum"]["has_quorum"]:
             return error(ErrorCode.NO_QUORUM, snapshot.waiting or snapshot.quorum["outlook"])
         return None

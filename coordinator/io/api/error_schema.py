@@ -7,10 +7,18 @@ from pydantic import Field
 from coordinator.io.api.derived_models import DERIVED
 from coordinator.io.api.models import Answered
 from protocol.api.attempts import Attempt
+from protocol.remedies import Action
 
 
 def _is_none(value: object) -> bool:
     return value is None
+
+
+class Remedy(Answered):
+    actions: list[Action] = Field(description="take them in order, then repeat the request")
+    target: str = Field(description="the VM or node; empty for the cluster")
+    node: str = Field(description="the node that has the VM; may be empty")
+    loses: str = Field(description="the data that is given up; empty if none")
 
 
 class Problem(Answered):
@@ -30,6 +38,9 @@ class Problem(Answered):
     )
     unknown_name: str | None = Field(
         None, exclude_if=_is_none, description="with `unknown-node`, the name that was given"
+    )
+    remedies: list[Remedy] | None = Field(
+        None, exclude_if=_is_none, description="alternatives; those that lose data come last"
     )
 
 

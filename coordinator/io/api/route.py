@@ -15,6 +15,7 @@ from pydantic.alias_generators import to_camel
 
 from coordinator.requests import Accepted, Declined, Response, Unknown
 from protocol.error_codes import ErrorCode
+from protocol.remedies import remedy_fields
 from protocol.windows.errors import format_hresult, to_hresult
 
 BASE = "/api/v1"
@@ -129,7 +130,7 @@ def refusal_reply(refusal: Declined) -> Reply:
         problem["waits_for"] = refusal.waits_for
     if refusal.unknown_name is not None:
         problem["unknown_name"] = refusal.unknown_name
-    return Reply(refusal.status, {"error": problem})
+    return Reply(refusal.status, {"error": problem | remedy_fields(refusal.remedies)})
 
 
 def to_reply(response: Response, status: int) -> Reply:

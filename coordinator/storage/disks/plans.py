@@ -20,6 +20,7 @@ from protocol.advice import advise
 from protocol.disks import DiskId, DiskRole
 from protocol.error_codes import ErrorCode
 from protocol.names import NodeName, NodeState
+from protocol.remedies import Action, Remedy
 
 DISKS_MAX = 256
 DISK_ID = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.:-]{0,127}")
@@ -195,9 +196,10 @@ class MoveClusterDiskPlan(Operation[MoveClusterDisk]):
         if self.request is not None and _would_hand_over(state, row, self.body.node):
             message = (
                 f"Node {self.body.node} is drained, and would hand {row.name} over at once: "
-                f"resume it first (`{advise('resume', self.body.node)}`)."
+                "resume it first."
             )
-            return Declined(ErrorCode.CANNOT_OWN, message)
+            resume = Remedy((Action.RESUME_NODE,), self.body.node)
+            return Declined(ErrorCode.CANNOT_OWN, message, remedies=(resume,))
         return self.body.node
 
     def answer(self, state: CoreState) -> dict[str, object]:

@@ -156,7 +156,7 @@ class FillDiskPlan(JobPlan[FillDisk]):
         if vm is None or not vm.is_off or (step := disk_images.pending_step(vm.spec)) is None:
             return WriteSet()
         changes = [VhdChange(step.disk, step.disk)]
-        return check_vm_idle(vm) or begin(core_state, "created", [step], changes)
+        return check_vm_idle(core_state, vm) or begin(core_state, "created", [step], changes)
 
     def result(self, state: CoreState) -> dict[str, Any]:
         return {"vm": self.body.vm}

@@ -130,7 +130,7 @@ def begin(
     `node` is where a running VM migrates with it. One that is off follows its files anyway.
     """
     if vm.is_off:
-        refusal = preconditions.check_vm_idle(vm) or preconditions.check_no_storage_move(vm)
+        refusal = preconditions.check_vm_idle(state, vm) or preconditions.check_no_storage_move(vm)
     else:
         refusal = requirements.check_source(state, vm)
     refusal = refusal or requirements.check_disks_writable(state, vm)
@@ -204,7 +204,7 @@ def _check_new_owner(state: CoreState, vm: VmRow, node: NodeName) -> Declined | 
     """Check what a node needs to be given a VM that is off. Its start checks the rest."""
     if state.node_state(node) is NodeState.PAUSED:
         message = f"Node {node} is Paused: resume it first."
-        return Declined(ErrorCode.NODE_PAUSED, message, is_lab_limit=not vm.clustered)
+        return replace(preconditions.node_paused(node, message), is_lab_limit=not vm.clustered)
     return check_shared_nothing(state, vm.name)
 
 
@@ -244,12 +244,16 @@ def _check_target(state: CoreState, vm: VmRow, row: DiskRow, spec: VmSpec) -> De
     if reason := requirements.start_blocker(state, spec):
         message = f"The files of VM {vm.name} cannot be moved to {row.volume} now: {reason}."
         return Declined(ErrorCode.VOLUME_OFFLINE, message)
-    if len({file_key(disk.path) for disk in spec.disks}) < len(spec.disks):
-        message = (
-            f"Two virtual disks of VM {vm.name} would have the same path on {row.volume}: detach "
-            "one of them first."
-        )
-        return Declined(ErrorCode.FILE_EXISTS, message)
+    sources: dict[str, str] = {}
+    for old, new in zip(vm.spec.disks, spec.disks, strict=True):
+        name = f"{old.volume}/{old.path}"
+        first = sources.setdefault(file_key(new.path), name)
+        if first != name:
+            message = (
+                f"The virtual disks {first} and {name} of VM {vm.name} would have the same path, "
+                f"{row.volume}/{new.path}: detach one of them first."
+            )
+            return Declined(ErrorCode.FILE_EXISTS, message)
     saved_bytes = expected_memory_bytes(vm.spec) if vm.spec.saved else 0
     if reserve.is_held(vm) and vm.spec.home != row.volume:
         saved_bytes += reserve.needed_bytes(state, vm)

@@ -9,7 +9,9 @@ from coordinator.preconditions import (
     check_no_disk_job,
     check_no_storage_move,
     check_vm_idle,
+    not_running,
     source_unreachable,
+    vm_remedy,
 )
 from coordinator.requests import Declined
 from coordinator.storage.disks import fencing, queries, waits
@@ -23,6 +25,7 @@ from protocol.checkpoints.files import rescue_remedy
 from protocol.disks import VolumeAccess
 from protocol.error_codes import ErrorCode
 from protocol.names import DiskFile, NodeName, VmName, VmSpec
+from protocol.remedies import Action
 from protocol.vm_files import local_node, node_of, windows_path
 from protocol.windows.personalities import Feature
 
@@ -94,8 +97,10 @@ def check_may_leave(state: CoreState, vm: VmRow) -> Declined | None:
     else:
         message = (
             f"VM {vm.name} is not a cluster group, so it stays on node {vm.owner}: make it highly "
-            f"available first (`{advise('vm make-ha', vm.name)}`)."
+            "available first."
         )
+        make_ha = vm_remedy(vm, Action.MAKE_HA)
+        return Declined(ErrorCode.NOT_HIGHLY_AVAILABLE, message, remedies=(make_ha,))
     return Declined(ErrorCode.NOT_HIGHLY_AVAILABLE, message)
 
 
@@ -302,9 +307,8 @@ def handover_for(state: CoreState, *specs: VmSpec) -> str:
 def check_source(state: CoreState, vm: VmRow) -> Declined | None:
     """Return a refusal if `vm` cannot migrate from its node now."""
     if not vm.is_started:
-        message = f"VM {vm.name} is off: start it before you migrate it."
-        return Declined(ErrorCode.VM_OFF, message)
-    if refusal := check_vm_idle(vm) or check_no_storage_move(vm):
+        return not_running(vm, f"VM {vm.name} is off: start it before you migrate it.")
+    if refusal := check_vm_idle(state, vm) or check_no_storage_move(vm):
         return refusal
     owner = state.agents.by_incarnation(vm.owner, vm.owner_incarnation)
     if owner is None or not state.may_own(vm.owner, owner.incarnation):

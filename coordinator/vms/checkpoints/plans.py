@@ -23,12 +23,12 @@ from coordinator.vms.checkpoints import configuration, workers
 from coordinator.vms.checkpoints.endings import with_tree
 from coordinator.vms.checkpoints.resuming import check_can_resume
 from coordinator.vms.program_changes import check_held_programs
-from protocol.advice import advise
 from protocol.checkpoints.jobs import PREPARATION, Job, JobKind, describe_no_production
 from protocol.checkpoints.tree import CHECKPOINTS_MAX, Checkpoint
 from protocol.error_codes import ErrorCode
 from protocol.names import NodeName, SavedState, VmName
 from protocol.naming import file_key, same_name
+from protocol.remedies import Action
 from protocol.suggestions import unknown_name_message
 from protocol.vm_files import CHAIN_DEPTH_MAX
 from protocol.workload import expected_memory_bytes
@@ -117,7 +117,7 @@ def _check_ready(state: CoreState, vm: VmRow) -> Declined | None:
     if held.job is not None and held.job.kind is JobKind.MERGE:  # it gives way to a request
         vm = replace(vm, checkpoints=replace(held, job=None))
     return (
-        preconditions.check_vm_idle(vm)
+        preconditions.check_vm_idle(state, vm)
         or preconditions.check_no_storage_move(vm)
         or preconditions.check_no_migration(state, vm)
         or requirements.check_disks_writable(state, vm)
@@ -221,12 +221,9 @@ class CreateCheckpointPlan(_CheckpointPlan[CreateCheckpoint]):
 
     def _check(self, vm: VmRow) -> Declined | None:
         if vm.settings.checkpoint_type == "Disabled":
-            command = advise("vm set", vm.name, checkpoint_type="Standard")
-            message = (
-                f"Checkpoints are disabled for VM {vm.name}: change its checkpoint type "
-                f"(`{command}`)."
-            )
-            return Declined(ErrorCode.CHECKPOINTS_DISABLED, message)
+            message = f"Checkpoints are disabled for VM {vm.name}: change its checkpoint type."
+            enable = preconditions.vm_remedy(vm, Action.ENABLE_CHECKPOINTS)
+            return Declined(ErrorCode.CHECKPOINTS_DISABLED, message, remedies=(enable,))
         if len(vm.checkpoints.tree.checkpoints) >= CHECKPOINTS_MAX:
             message = f"VM {vm.name} has {CHECKPOINTS_MAX} checkpoints, the limit: delete one."
             return Declined(ErrorCode.TOO_MANY_CHECKPOINTS, message)
@@ -235,7 +232,7 @@ class CreateCheckpointPlan(_CheckpointPlan[CreateCheckpoint]):
             return Declined(ErrorCode.FILE_EXISTS, message, is_lab_limit=True)
         if self.body.memory and not vm.live and vm.spec.saved is None:
             message = f"VM {vm.name} is off, so it has no memory: start it, or leave memory out."
-            return Declined(ErrorCode.VM_OFF, message)
+            return preconditions.not_running(vm, message)
         return None
 
 

@@ -3,10 +3,11 @@
 from dataclasses import replace
 
 from coordinator.groups import placement_rules
-from coordinator.groups.placement import Candidates, advice, describe
+from coordinator.groups.placement import Candidates, describe
 from coordinator.groups.placement_rules import Arrival
 from coordinator.groups.rules import preemption
 from coordinator.networks import mac_addresses
+from coordinator.preconditions import ways_to_turn_off
 from coordinator.requests import Declined
 from coordinator.storage.vm import requirements
 from coordinator.store.rows import VmRow
@@ -14,6 +15,8 @@ from coordinator.txn.state import CoreState
 from coordinator.vms.checkpoints import configuration
 from protocol.checkpoints.tree import Checkpoint
 from protocol.names import NodeName, SavedState
+
+_ONLY_DISKS = "stop the VM, apply the checkpoint, and discard its saved state to get only its disks"
 
 _IGNORED_RULES = frozenset(
     {
@@ -48,10 +51,15 @@ def check_can_resume(
         return None
     pinned = requirements.pinned_node(state, applied)
     rejections = candidates.explain(None if pinned is None else [pinned])
-    cause = rejections[0].obstacle
+    cause = rejections[0]
+    if cause.obstacle.loses_memory:
+        # The rule's remedy is for a VM with a saved state, which this one does not have yet.
+        refusal = replace(cause.obstacle.refusal, remedies=ways_to_turn_off(vm))
+        obstacle = replace(cause.obstacle, refusal=refusal, remedy=_ONLY_DISKS)
+        cause = cause._replace(obstacle=obstacle)
     only = "" if pinned is None else f"only node {pinned} can resume it, and "
-    message = (
+    summary = (
         f"Checkpoint {checkpoint.name!r} was not applied, because VM {vm.name} would stay off: "
-        f"{only}{describe(rejections)}. {advice(cause)}"
+        f"{only}{describe(rejections)}."
     )
-    return replace(cause.refusal, message=message, is_lab_limit=True)
+    return replace(candidates.refuse(summary, cause), is_lab_limit=True)

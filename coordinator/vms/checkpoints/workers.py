@@ -150,7 +150,7 @@ def is_cleanup_due(state: CoreState, vm: VmRow) -> bool:
     is_waiting = step is not None and step.merges and not may_merge(state, vm)
     return (held.is_stale or not is_waiting) and not (
         holding.is_stopped_with_cluster(state, vm)
-        or preconditions.check_vm_idle(vm)
+        or preconditions.check_vm_idle(state, vm)
         or preconditions.check_no_storage_move(vm)
         or preconditions.check_no_migration(state, vm)
     )

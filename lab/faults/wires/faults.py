@@ -28,6 +28,7 @@ from lab.topology.fabric_support import KERNEL_RATE_MIN
 from lab.topology.marked_yaml import did_you_mean
 from lab.topology.networks import CLASSES, hosts_on
 from lab.topology.topology import load_topology
+from protocol.remedies import Action, Remedy
 from protocol.units import exact_bit_rate
 
 NETNS = "netns"
@@ -37,8 +38,9 @@ DIRECTIONS = ("both", "out", "in")
 def check_has_links(record: LabRecord) -> None:
     if not _has_rules(record) and not record.relays:
         raise LabError(
-            f"links of lab {record.name!r} cannot be cut or slowed: start it with hvlab up "
-            f"--relay, or with --fabric {NETNS}"
+            f"links of lab {record.name!r} cannot be cut or slowed: start it with a relay, or on "
+            f"the fabric {NETNS}",
+            remedies=(Remedy((Action.USE_RELAY,)), Remedy((Action.USE_NETNS,))),
         )
 
 
@@ -190,10 +192,11 @@ def check_applicable(record: LabRecord, cuts: tuple[Cut, ...]) -> None:
     if not _has_rules(record):
         relayed = record.relays[0].networks
         if direct := [cut.network for cut in cuts if cut.network not in relayed]:
-            other = f"choose --network {relayed[0]}, or " if relayed else ""
+            other = f"choose the network {relayed[0]}, or " if relayed else ""
             raise LabError(
                 f"lab {record.name!r} has no relay on {', '.join(direct)}: {other}start the lab "
-                "with hvlab up --relay"
+                "with a relay",
+                remedies=(Remedy((Action.USE_RELAY,)),),
             )
     by_class = [cut for cut in cuts if cut.slowdown or not _has_rules(record)]
     if any(cut.port and not classes_of(cut, listeners(record)) for cut in by_class):

@@ -20,6 +20,7 @@ from protocol.advice import advise
 from protocol.api.vms import Vm
 from protocol.guest_ports import SERVICES, by_guest_port
 from protocol.io import timeouts
+from protocol.remedies import NEW_LINUX_VM
 
 BOOT_TIMEOUT_S = 120.0
 PROBE_INTERVAL_S = 0.25
@@ -68,7 +69,8 @@ def check_reachable(row: Vm) -> None:
     name = row["name"]
     if row.get("guest") != "linux":
         raise LabError(
-            f"VM {name!r} has a synthetic guest, without a shell: create a VM with --guest linux"
+            f"VM {name!r} has a synthetic guest, without a shell: create a Linux VM",
+            remedies=(NEW_LINUX_VM,),
         )
     if not row["address"]:
         raise LabError(

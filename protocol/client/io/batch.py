@@ -19,6 +19,7 @@ from protocol.client.errors import (
     Refused,
     Unreachable,
     is_lab_error,
+    python_message,
 )
 from protocol.io.fork_server import hold_fork_server
 from protocol.io.packages import child_environment
@@ -97,9 +98,9 @@ class Command:
         """Run `hvlab WORDS --json` and return the parsed output; a list if it has several lines."""
         code, answer = self.run(*words)
         match answer:
-            case {"error": {"code": str(error_code), "message": str(message)}}:
+            case {"error": {"code": str(error_code), "message": str()} as error}:
                 kind = Failed if error_code in FAILURE_CODES else ERRORS.get(code, Refused)
-                raise kind(message, error_code)
+                raise kind(python_message(error), error_code)
         return answer
 
     def end(self) -> None:

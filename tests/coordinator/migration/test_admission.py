@@ -67,9 +67,9 @@ REFUSALS: list[tuple[Spoil, VmName, str | None, int, str, tuple[str, ...]]] = [
     (paused, SQL, "b", 409, "node-paused", ("Node b is Paused", "resume it first")),
     (joining, SQL, "b", 409, "node-joining", ("Node b is Joining", "until it is Up")),
     (unreachable, SQL, "b", 409, "node-unreachable", ("Node b", "not connected")),
-    (disabled("a"), SQL, "b", 409, "migration-disabled", ("node a", "Enable-VMMigration")),
-    (disabled("b"), SQL, "b", 409, "migration-disabled", ("node b", "Enable-VMMigration")),
-    (disabled("bc"), SQL, None, 409, "migration-disabled", ("Enable-VMMigration",)),
+    (disabled("a"), SQL, "b", 409, "migration-disabled", ("node a", "migration_enabled")),
+    (disabled("b"), SQL, "b", 409, "migration-disabled", ("node b", "migration_enabled")),
+    (disabled("bc"), SQL, None, 409, "migration-disabled", ("migration_enabled",)),
     (small, SQL, "b", 409, "no-memory", ("63 MiB", "64 MiB is needed", "b")),
     (lambda s: s.attempt(), SQL, "c", 409, "vm-busy", ("attempt 1", "cancel it")),
 ]
@@ -204,4 +204,4 @@ def test_drain_of_a_node_with_migration_disabled_fails_with_the_reason() -> None
 
     node = world.node("a")
     assert node["drain_status"] == "Failed"
-    assert "Enable-VMMigration a" in node["drain_reason"]
+    assert "node a: turn on migration_enabled" in node["drain_reason"]

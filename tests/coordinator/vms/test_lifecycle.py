@@ -6,6 +6,7 @@ import pytest
 
 from coordinator.events import RequestId
 from coordinator.store.rows import CLUSTER
+from coordinator.store.rule_rows import Reservation, Waiting
 from coordinator.vms.create_request import CreateVm
 from coordinator.vms.lifecycle import (
     CreateVmPlan,
@@ -183,6 +184,29 @@ def test_start_is_refused_if_no_node_has_enough_memory() -> None:
     assert refusal.code == "no-memory"
     assert "128 MiB" in refusal.message
     assert harness.declined(StartVmPlan(ASKER, StartVm(VmName("nope")))).status == 404
+
+
+@pytest.mark.parametrize(
+    ("memory_bytes", "waiting_status", "code"),
+    [
+        (4096 * MIB, Waiting.MEMORY, "no-memory"),
+        (4096 * MIB, Waiting.DEPENDENCIES, "vm-on"),
+        (64 * MIB, Waiting.MEMORY, "vm-on"),
+    ],
+)
+def test_start_of_waiting_vm_is_refused_with_an_obstacle_that_lasts(
+    memory_bytes, waiting_status, code
+) -> None:
+    harness = PlanHarness()
+    harness.vm(
+        memory_bytes=memory_bytes,
+        live=False,
+        waiting="why",
+        waiting_status=waiting_status,
+        reservation=Reservation.RELEASED,
+    )
+
+    assert harness.declined(StartVmPlan(ASKER, StartVm(SQL))).code == code
 
 
 def test_failed_vm_start_avoids_nodes_cleaning_up_its_migration() -> None:

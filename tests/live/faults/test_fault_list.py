@@ -77,7 +77,7 @@ async def test_block_heals_although_it_fails(lab):
         ("kill-guest", "nobody", {}, "nobody"),
         ("kill", "owner:Volume9", {}, "Volume9"),
         ("cut-witness", "node1", {}, "witness disk"),
-        ("slow-san", "", {"peer": "node1"}, "peer="),
+        ("slow-san", "", {"peer": "node1"}, "--peer"),
     ],
 )
 async def test_mistake_is_refused_before_anything_changes(lab, kind, target, options, named):

@@ -11,7 +11,7 @@ from collections.abc import Callable, Coroutine
 from concurrent.futures import ThreadPoolExecutor
 from http import HTTPStatus
 from typing import Any, cast
-from urllib.parse import unquote
+from urllib.parse import parse_qsl, unquote
 from zlib import crc32
 
 from pydantic import ValidationError
@@ -62,11 +62,13 @@ class _Backend:
 
 
 class _Transport(Http):
-    """Calls the handlers directly. Routes that read the log or old migrations are not available."""
+    """Calls the handlers directly. Routes that read the log or old migrations need `store`."""
 
-    def __init__(self, cluster: SimCluster, snapshot: TakeSnapshot | None) -> None:
+    def __init__(
+        self, cluster: SimCluster, snapshot: TakeSnapshot | None, store: Store | None
+    ) -> None:
         backend = _Backend(cluster, snapshot)
-        stream = EventStream(cast(Store, None), backend.snapshot)
+        stream = EventStream(cast(Store, store), backend.snapshot)
         self._routes = [
             (re.compile(BASE + re.sub(r"\{(\w+)\}", r"(?P<\1>[^/]+)", route.path)), route)
             for route in routes(Handlers(cast(Backend, backend), stream, cluster.config.timing))
@@ -83,7 +85,10 @@ class _Transport(Http):
     ) -> Any:
         if body and path == f"{BASE}/vms":  # the handler would draw a seed that differs each run
             body = {"seed": crc32(body["name"].encode()), **body}
-        reply = await self._handle(method, path, params or {}, body or {})
+        path, _, query = path.partition("?")
+        reply = await self._handle(
+            method, path, dict(parse_qsl(query)) | (params or {}), body or {}
+        )
         data = reply.data
         data = json.loads("".join(data.pieces) if isinstance(data, EncodedJson) else to_json(data))
         if reply.status >= HTTPStatus.BAD_REQUEST:
@@ -114,9 +119,11 @@ class _Transport(Http):
 class SimClient(Client):
     """With `snapshot`, it reads that status instead of the leader's, such as a follower's."""
 
-    def __init__(self, cluster: SimCluster, snapshot: TakeSnapshot | None = None) -> None:
+    def __init__(
+        self, cluster: SimCluster, snapshot: TakeSnapshot | None = None, store: Store | None = None
+    ) -> None:
         super().__init__("simulated")
-        self._http = _Transport(cluster, snapshot)
+        self._http = _Transport(cluster, snapshot, store)
 
 
 class _WorldSelector(selectors.SelectSelector):
@@ -141,12 +148,16 @@ class _WorldLoop(asyncio.SelectorEventLoop):
         return self._world.now
 
 
-def run_client(cluster: SimCluster, work: Callable[[Client], Coroutine[Any, Any, None]]) -> None:
+def run_client(
+    cluster: SimCluster,
+    work: Callable[[Client], Coroutine[Any, Any, None]],
+    store: Store | None = None,
+) -> None:
     """Run `work` with a client of the cluster's API. Its sleeps advance the simulation."""
 
     def run() -> None:
         with asyncio.Runner(loop_factory=lambda: _WorldLoop(cluster.world)) as runner:
-            runner.run(work(SimClient(cluster)))
+            runner.run(work(SimClient(cluster, store=store)))
 
     with ThreadPoolExecutor(1) as thread:  # the caller's thread may have a running event loop
         thread.submit(run).result()

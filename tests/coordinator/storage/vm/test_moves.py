@@ -239,6 +239,19 @@ def test_move_of_vm_with_files_on_both_volumes_is_refused_with_the_remedy() -> N
     assert "detach its disks outside Volume1" in refused.message
 
 
+def test_refusal_of_two_disks_with_one_destination_names_both():
+    world, _, _ = with_two_volumes()
+    assert isinstance(world.ask(StopVm(SQL)), Accepted)
+    world.after(3)
+    assert isinstance(world.ask(AddVmDisk(SQL, 1 << 20, "Volume1")), Accepted)
+    second = "Volume1/sql01/disk2.vhd"
+
+    refused = world.ask(MoveVmStorage(SQL, "Volume2", ((second, "sql01/disk1.vhd"),)))
+
+    assert refused.code == "file-exists"
+    assert f"Volume1/sql01/disk1.vhd and {second}" in refused.message
+
+
 def test_disks_get_the_paths_that_the_move_names():
     world, _, _ = with_two_volumes()
     world.ask(MoveVmStorage(SQL, "Volume2", (("volume1/SQL01/disk1.vhd", "a/b/os.vhd"),)))

@@ -81,7 +81,7 @@ def test_loopback_cut_requires_a_relayed_network_and_a_known_port(
         networks=("lan",),
     )
     relayed = replace(lab, fabric="loopback", relays=(relay,))
-    with pytest.raises(LabError, match=r"on csv: choose --network lan, or start .* --relay"):
+    with pytest.raises(LabError, match=r"on csv: choose the network lan, or start .* --relay"):
         cut(relayed, build_cuts(relayed, "n1"))
     with pytest.raises(LabError, match="no program of the lab listens on port 7000"):
         cut(relayed, build_cuts(relayed, "n1", network="lan", port=7000))
