@@ -5,15 +5,16 @@ Each such VM is either a violation, or "not checked" with the reason.
 
 import itertools
 import math
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 
-from lab.verify.checker.causes import AFTERMATH_S
+from lab.verify.checker.causes import AFTERMATH_S, overlap
 from lab.verify.checker.copies import copies_that_ran, first_step_s
 from lab.verify.checker.disruptions import Disruption, find_disruptions, missed_arrivals
 from lab.verify.checker.evidence import Evidence, evidence_on
 from lab.verify.checker.finding import NotCheckable, counterexample
 from lab.verify.checker.histories import CHECKPOINT_JOB_ENDS
+from lab.verify.checker.model.known import known_of
 from lab.verify.checker.model.wishes import State, Wish, find_wishes
 from lab.verify.checker.outages import LEADER_CHANGE_S, VM_START_S, failover_bound_s, find_outages
 from lab.verify.checker.outside import (
@@ -27,12 +28,14 @@ from lab.verify.checker.quiet import disturbance, has_stalled
 from lab.verify.checker.record import (
     Attempt,
     Event,
+    Fault,
     Guest,
     Leader,
     Line,
     Outside,
     Record,
     Settings,
+    Shown,
     Status,
     View,
 )
@@ -53,6 +56,7 @@ WITNESS_FAILURES = (
     *(EventId.SHARE_WITNESS_UNREACHABLE, EventId.SHARE_WITNESS_FAILED),
     *(EventId.SHARE_WITNESS_NOT_ARBITRATED, EventId.CLOUD_WITNESS_UNREACHABLE),
 )
+OUT_OF_SPACE_EVENTS = (EventId.DISK_SPACE_EXHAUSTED, EventId.VM_PAUSED_FOR_DISK_SPACE)
 RELEASE_S = 5.0
 RESTORING_REQUESTS = ("startCluster", "startNode", "resumeNode", "joinNode", "clearQuarantine")
 TRANSITIONS = (
@@ -250,6 +254,9 @@ def _judge(record: Record, stop: Disruption, last: Guest | None) -> Evidence:
         is_short = stop.kind == "pause" and stop.length_s <= VM_START_S
         return _not_checked(vm, doubt, is_expected=is_short, is_pending=is_brief)
     since_s = max([stop.at_s, *_changes_s(record, vm), wait.until_s if wait else -math.inf])
+    if last is not None and stop.cause == "storage":
+        returned_s = _storage_returned_s(record, stop, last.node)
+        since_s = max(since_s, returned_s) if returned_s < math.inf else since_s
     line = last or record.lines_of(Status)[-1]
     text = _describe(record, stop, wait)
     is_refuted = wait is not None and bool(wait.refutation) and not wait.is_brief
@@ -308,6 +315,8 @@ def _bound_s(record: Record, stop: Disruption) -> float:
         bound_s += VM_START_S
     if record.lines_about(stop.vm, Settings)[-1].volumes:
         bound_s += LEADER_CHANGE_S
+    if stop.kind == "pause" and stop.cause == "storage":
+        bound_s += BOUNDS_S["volume"]
     from_s = stop.at_s - record.lab.late_s
     events = [each for each in record.lines_about(stop.vm, Event) if each.at > from_s]
     if events and events[-1].id in TRANSITIONS:
@@ -368,6 +377,40 @@ def _unreleased_since(record: Record, stop: Disruption, last: Guest) -> Event | 
     return events[-1] if has_ended and is_last and not has_had_faults else None
 
 
+def _storage_returned_s(record: Record, stop: Disruption, node: str) -> float:
+    """Return when the storage came back for which a guest was paused, or infinity.
+
+    The record must show both the loss and its end, because a full volume looks like a healthy one.
+    """
+    known = known_of(record)
+    volumes = {name for line in record.lines_about(stop.vm, Settings) for name in line.volumes}
+    events = record.lines_about(stop.vm, Event)
+    filled_s = [event.at for event in events if event.id in OUT_OF_SPACE_EVENTS]
+    if not volumes or max(filled_s, default=-math.inf) > stop.at_s - AFTERMATH_S:
+        return math.inf
+    during = (stop.at_s, record.lines[-1].at)
+    ends_s = [
+        fault.ended_s
+        for fault in itertools.chain(*find_faults(record))
+        if fault.impact.stalls and overlap((fault.began_s, fault.ended_s + AFTERMATH_S), during)
+    ]
+    for volume in volumes:
+        lines = known.shown("volume", volume, during)
+        if not lines or not _is_usable(lines[-1], node):
+            return math.inf
+        ends_s += [
+            later.at for line, later in itertools.pairwise(lines) if not _is_usable(line, node)
+        ]
+    return max(ends_s, default=math.inf)
+
+
+def _is_usable(volume: Shown, node: str) -> bool:
+    reached_by = volume.facts.get("reached_by")
+    is_reached = isinstance(reached_by, tuple) and node in reached_by
+    is_online = volume.facts.get("state") == "Online"
+    return is_reached and is_online and volume.fields.get("maintenance") is False
+
+
 def _doubts(record: Record, stop: Disruption, last: Guest) -> Iterator[str]:
     """Yield what leaves open whether the VM is rightly down at the end."""
     if any(event.at > stop.at_s for event in missed_arrivals(record, stop.vm)):
@@ -380,8 +423,17 @@ def _doubts(record: Record, stop: Disruption, last: Guest) -> Iterator[str]:
         fault.ended_s is None and fault.silences and last.node in fault.victims
         for fault in latest_faults(record)
     )
-    if last.does != "gone" and not is_node_lost and stop.cause in ("save", "storage", "frozen"):
+    if last.does != "gone" and not is_node_lost and _may_still_be_held(record, stop, last):
         yield f"its guest is paused ({stop.cause})"
+
+
+def _may_still_be_held(record: Record, stop: Disruption, last: Guest) -> bool:
+    """Return whether what has paused the guest may last until the end of the record."""
+    if stop.cause == "storage":
+        return _storage_returned_s(record, stop, last.node) == math.inf
+    if stop.cause == "frozen":
+        return last.frozen or any(fault.ended_s is None for fault in latest_faults(record))
+    return stop.cause == "save"
 
 
 def _obstacles(record: Record, stop: Disruption) -> Iterator[str]:
@@ -390,7 +442,7 @@ def _obstacles(record: Record, stop: Disruption) -> Iterator[str]:
     if not settings or not settings[-1].starts_itself or record.view_at(math.inf) is None:
         yield "the cluster need not start it"
         return
-    yield from cluster_obstacles(record)
+    yield from cluster_obstacles(record, stop.vm)
     attempts = {line.attempt: line for line in record.lines_of(Attempt) if line.vm == stop.vm}
     if any(line.ended_s is None for line in attempts.values()):
         yield "its migration has not ended"
@@ -406,8 +458,20 @@ def lost_nodes(record: Record) -> set[str]:
     return set() if view is None else lost & view.votes.keys()
 
 
-def cluster_obstacles(record: Record) -> Iterator[str]:
-    """Yield what may keep the whole cluster from recovering at the end."""
+def _may_keep_down(fault: Fault, vm: str | None, nodes: Collection[str]) -> bool:
+    """A fault that only fails calls, jobs or migrations leaves every VM running."""
+    impact = impact_of(fault)
+    if impact.is_loss:
+        return True
+    if not impact.fails:
+        return False
+    if any(victim in nodes for victim in fault.victims):
+        return True  # such as a node that cannot register a VM
+    return bool(impact.pauses or impact.restarts) and vm in fault.victims
+
+
+def cluster_obstacles(record: Record, vm: str | None = None) -> Iterator[str]:
+    """Yield what may keep the whole cluster from recovering at the end, or this VM."""
     view = record.view_at(math.inf)
     if view is None:
         yield "the cluster has no view"
@@ -415,8 +479,7 @@ def cluster_obstacles(record: Record) -> Iterator[str]:
     lost = lost_nodes(record)
     for fault in latest_faults(record):
         is_of_nodes = fault.silences and view.votes.keys() >= {*fault.victims}
-        is_harmful = impact_of(fault).is_loss or impact_of(fault).fails
-        if fault.ended_s is None and is_harmful and not is_of_nodes:
+        if fault.ended_s is None and not is_of_nodes and _may_keep_down(fault, vm, view.votes):
             yield f"the fault {fault.text} is still active"
     for outage in find_outages(record):
         if outage.until_s == math.inf and outage.name and outage.name not in lost:

@@ -5,10 +5,12 @@ from dataclasses import replace
 import pytest
 
 from lab.commands.observers import safety_verdict
+from lab.faults.impact import FAILS_OPERATIONS, FREEZES_GUEST, LOSES_SAN, LOSES_VM
 from lab.verify.checker.invariants import is_pending
-from lab.verify.checker.record import Program, Shown, Status
+from lab.verify.checker.outside import impact_as_data
+from lab.verify.checker.record import Fault, Program, Shown, Status
 from tests.lab.verify.checker.clusters import MIB, UP, cluster, logged, node, properties, vm
-from tests.lab.verify.checker.lines import SETTINGS, done, guest, record
+from tests.lab.verify.checker.lines import NODES, SETTINGS, done, guest, record
 
 
 def status(at, state="Offline", **nodes):
@@ -61,7 +63,60 @@ def returns(policy):
     return lost(vm(changes=changes), logged(9030, 0.0), *failover, *back, status(62.0, "Online"))
 
 
+def fault(impact, *victims, ended_s=None):
+    data = impact_as_data(impact)
+    return Fault(
+        at=49.0, id=1, text="it", began_s=49.0, ended_s=ended_s, victims=victims, impact=data
+    )
+
+
+def storage(at, state="Online", reached_by=NODES, maintenance=False):
+    facts = {"state": state, "reached_by": reached_by}
+    return replace(volume(at, state), fields={"maintenance": maintenance}, facts=facts)
+
+
+def held_for_storage(*others):
+    first, last, _ = guest("node1", 1, 50, holds=("fault",))
+    held = replace(last, at=199, does="stands", since_s=50)
+    return [replace(SETTINGS, at=0.2, volumes=("V",)), storage(1.0), first, held, *others]
+
+
+def frozen(*others, is_thawed):
+    first, last, _ = guest("node1", 1, 50)
+    stopped = replace(last, at=51, does="stands", since_s=50, frozen=True)
+    return [first, stopped, replace(stopped, at=60, frozen=not is_thawed), *others]
+
+
+SAN_WAS_DEAD = fault(LOSES_SAN, "san", ended_s=60.0)
+
 OUTAGES = {
+    "storage is gone": (held_for_storage(fault(LOSES_SAN, "san")), "expected"),
+    "storage has returned": (held_for_storage(SAN_WAS_DEAD), "violations"),
+    "storage has just returned": (
+        held_for_storage(SAN_WAS_DEAD, storage(55, "Failed"), storage(190)),
+        "expected",
+    ),
+    "node does not reach its volume": (
+        held_for_storage(SAN_WAS_DEAD, storage(65, reached_by=("node2",))),
+        "unchecked",
+    ),
+    "volume is full": (held_for_storage(SAN_WAS_DEAD, logged(9170, 50.5, "node1")), "unchecked"),
+    "no loss of storage was seen": (held_for_storage(), "unchecked"),
+    "maintenance goes on": (held_for_storage(storage(52, maintenance=True)), "unchecked"),
+    "maintenance is over": (
+        held_for_storage(storage(52, maintenance=True), storage(65)),
+        "violations",
+    ),
+    "guest is frozen": (frozen(is_thawed=False), "unchecked"),
+    "guest was thawed": (
+        frozen(fault(FREEZES_GUEST, "vm1", ended_s=60.0), is_thawed=True),
+        "violations",
+    ),
+    "calls fail": (crashed(fault(FAILS_OPERATIONS)), "violations"),
+    "its migrations fail": (crashed(fault(FAILS_OPERATIONS, "vm1")), "violations"),
+    "another guest is killed": (crashed(fault(LOSES_VM, "vm2")), "violations"),
+    "its guest is killed": (crashed(fault(LOSES_VM, "vm1")), "expected"),
+    "a node cannot register VMs": (crashed(fault(FAILS_OPERATIONS, "node2")), "expected"),
     "no failback": (returns(policy=1), "violations"),
     "failback is off": (returns(policy=0), None),
     "no room": (lost(*FULL, NO_PLACE), "unchecked"),
