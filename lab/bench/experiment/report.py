@@ -136,12 +136,13 @@ def summary(experiment: Experiment, runs: Sequence[Run], results: Sequence[str] 
         is_cluster = experiment.cases[0].cluster
         results = (*experiment.plotted, *IN_CLUSTER_TABLE) if is_cluster else IN_TABLE
     shown = {key: RESULTS[key] for key in results if values(runs, key)}
+    counted = "transfer_s" if experiment.has_qemu else "total_s"  # which every measured run has
     rows = []
     for name, baseline in experiment.matched_baselines.items():
         repeats = of_case(runs, name)
         of_baseline = of_case(runs, baseline)
         for outcome, ours in (by_outcome(repeats) or {"": []}).items():
-            row = [with_outcome(name, outcome), f"{len(values(ours, 'total_s'))} of {len(repeats)}"]
+            row = [with_outcome(name, outcome), f"{len(values(ours, counted))} of {len(repeats)}"]
             if name == baseline:
                 row.append("baseline")
             elif theirs := comparable(ours, of_baseline):

@@ -19,6 +19,7 @@ T = TypeVar("T")
 JOURNAL = "runs.jsonl"
 FILE_BYTES_MAX = 256 << 20
 _FACT_KEYS = ("source", "lab", "topology", "policies", "warmup", "timeout_s")
+_NO_BENCHMARKS = ("versions", "features", "failures", "evidence", "error")
 _MACHINE = re.compile(r".* UTC: ((\d+) processors.*); load average at start: ([\d.]+),.*")
 
 
@@ -229,7 +230,7 @@ def _add_bench(saved: Saved, data: Mapping[str, Any]) -> None:
     was_busy = _add_facts(saved, data)
     saved.facts |= features_of([dict(data)])
     for name, part in data.items():
-        if not isinstance(part, dict) or name in ("versions", "features", "failures", "error"):
+        if not isinstance(part, dict) or name in _NO_BENCHMARKS:
             continue
         is_busy = name in data["machine_busy"] if "machine_busy" in data else was_busy
         if "experiments" in part:

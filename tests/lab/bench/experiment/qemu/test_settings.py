@@ -3,6 +3,7 @@ import pytest
 from lab.bench.experiment.design import BUILTIN, load_experiment
 from lab.bench.experiment.labs import OWN_LAB, LabChoice
 from lab.bench.experiment.qemu.settings import qemu_config, workload_difference
+from lab.bench.experiment.report import summary
 from lab.bench.experiment.runner import check_can_run
 from lab.common.errors import TopologyError
 from tests.support.lab.experiment_design import load
@@ -16,6 +17,14 @@ def test_qemu_is_a_factor_and_is_compared_by_the_transfer_time(tmp_path):
     assert [case.qemu for case in experiment.cases] == ["", "minimal"]
     assert [case.name for case in experiment.cases] == ["qemu=off", "qemu=minimal"]
     assert experiment.main_result == "transfer_s"
+
+
+def test_table_counts_the_runs_of_qemu(tmp_path):
+    run = {"case": "qemu=minimal", "repeat": 1, "outcome": "completed", "transfer_s": 0.2}
+
+    _, row = summary(load(tmp_path, FACTOR), [run]).rows
+
+    assert row[1] == "1 of 1"
 
 
 def test_qemu_takes_its_configuration_from_the_settings(tmp_path):
