@@ -113,4 +113,4 @@ def error_json(error: Exception) -> dict[str, Any]:
     if not isinstance(error, LabError):
         return {"error": {"code": code, "message": str(error), **internal}}
     remedies = remedy_fields(error.remedies)
-    return {"error": {"code": code, "message": error.sentence, **remedies, **internal}}
+    return {"error": {"code": code, "message": error.message, **remedies, **internal}}

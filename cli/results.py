@@ -121,4 +121,4 @@ def describe_given_up(rows: list[Data]) -> list[str]:
 
 def _append(error: CliError, lines: list[str]) -> None:
     if lines:
-        error.args = (" ".join((f"{error.sentence.rstrip('.')}.", *lines)),)
+        error.args = (" ".join((f"{error.message.rstrip('.')}.", *lines)),)

@@ -82,8 +82,6 @@ class FaultOptions(TypedDict, total=False):
     times: int
     for_: str | float
     seed: int
-    way: str
-    share: str | float
 
 
 _COMMAND_OPTIONS = ("at", "nth", "line", "after", "id", "all", "no_wait")

@@ -15,11 +15,11 @@ class MigrateOptions(TypedDict, total=False):
     compress: str | None
     level: int | str | None
     delta: str | float | None
-    kept: bool | None
+    reuse: bool | None
     checksum: bool | None
     encrypt: bool | None
     stripe: bool | None
-    marking: str | None
+    clear_dirty: str | None
     rate: str | float | None
     downtime: str | float | None
     priority: str | None

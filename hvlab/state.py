@@ -118,7 +118,7 @@ class Migration:
     vm: str
     source: str
     target: str
-    outcome: Literal["completed", "failed", "cancelled", "refused"]
+    outcome: Literal["completed", "failed", "cancelled", "refused", "memory-lost"]
     reason: str
     total_s: float | None
     blackout_s: float | None
@@ -145,9 +145,16 @@ class OpenMigration:
     source: str
     target: str | None
     state: Literal[
-        "Queued", "Open", "Reserving", "Travelling", "Deciding", "Settled", "Reconciling", "Closed"
+        "Queued",
+        "Open",
+        "Reserving",
+        "Transferring",
+        "Deciding",
+        "Settled",
+        "Reconciling",
+        "Closed",
     ]
-    """`Travelling` while memory is copied."""
+    """`Transferring` while memory is copied."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -319,7 +326,7 @@ def cluster_state(
             for row in status["nodes"]
         },
         vms={row["name"]: read(Vm, row) for row in vms},
-        isolation_waits=tuple(wait["sentence"] for wait in status.get("isolation_waits", ())),
+        isolation_waits=tuple(wait["message"] for wait in status.get("isolation_waits", ())),
         migrations={row["vm"]: read(OpenMigration, row) for row in status.get("migrations", ())},
         drains={
             row["name"]: Drain(

@@ -117,14 +117,28 @@ class DiskRole(enum.Enum):
 
 
 class DiskContent(enum.Enum):
-    """What a node found at the start of a disk. The values are part of the wire format."""
+    """What a node found at the start of a disk."""
 
-    UNKNOWN = "it has not been read"
-    BLANK = "nothing: its first and last blocks are zero"
-    OURS = "a volume of hvlab"
-    FOREIGN = "something that hvlab did not write"
-    DAMAGED = "a volume of hvlab that cannot be mounted"
-    WITNESS = "the records of a disk witness"
+    UNKNOWN = "unknown"
+    BLANK = "blank"
+    OURS = "ours"
+    FOREIGN = "foreign"
+    DAMAGED = "damaged"
+    WITNESS = "witness"
+
+    @property
+    def description(self) -> str:
+        return _CONTENT_DESCRIPTIONS[self]
+
+
+_CONTENT_DESCRIPTIONS = {
+    DiskContent.UNKNOWN: "something that has not been read",
+    DiskContent.BLANK: "nothing: its first and last blocks are zero",
+    DiskContent.OURS: "a volume of hvlab",
+    DiskContent.FOREIGN: "something that hvlab did not write",
+    DiskContent.DAMAGED: "a volume of hvlab that cannot be mounted",
+    DiskContent.WITNESS: "the records of a disk witness",
+}
 
 
 class VolumeMode(enum.Enum):
@@ -147,11 +161,14 @@ class VolumeAccess(enum.Enum):
 
 
 class RootFolderProblem(enum.Enum):
-    """A problem in creating the volume root folder. The values are part of the wire format."""
+    """A problem in creating the volume root folder."""
 
-    NONE = ""
-    RENAMED = "there was a folder of this name, which was renamed"
-    FAILED = "it could not be made"
+    NONE = "none"
+    RENAMED = "renamed"
+    """There was a folder of this name, which was renamed."""
+
+    FAILED = "failed"
+    """It could not be made."""
 
 
 @dataclass(frozen=True, slots=True)

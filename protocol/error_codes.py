@@ -94,7 +94,7 @@ class ErrorCode(enum.StrEnum):
     BAD_SETTING = "bad-setting", 422, LASTING, Win32.INVALID_PARAMETER
     BAD_SWITCH = "bad-switch", 422, LASTING
     BAD_TIMING = "bad-timing", 422, LASTING
-    BAD_TRAVEL = "bad-travel", 422, LASTING
+    BAD_TRANSFER_OPTIONS = "bad-transfer-options", 422, LASTING
     """The migration options are invalid."""
 
     BAD_WEIGHT = "bad-weight", 422, LASTING
@@ -380,7 +380,7 @@ class ErrorCode(enum.StrEnum):
     NOTHING_TO_FORCE = "nothing-to-force", 409, LASTING
     """No node needs fencing."""
 
-    OATH_MISSING = "oath-missing", 409, LASTING
+    CONFIRMATION_MISSING = "confirmation-missing", 409, LASTING
     """Forcing quorum, or skipping fencing, needs a confirmation."""
 
     OTHER_PROCESSOR = "other-processor", 409, LASTING, Win32.NODE_CANT_HOST_RESOURCE

@@ -24,7 +24,7 @@ def network_note(record: "AttemptRecord") -> str:
 def downtime_note(record: "AttemptRecord") -> str:
     """Say that the migration missed its downtime target, or return an empty string."""
     missed = record.get("missed_downtime")
-    return missed["sentence"] if missed else ""
+    return missed["message"] if missed else ""
 
 
 def is_fetching(record: "Attempt") -> bool:
@@ -49,8 +49,8 @@ def page_wait_note(record: "AttemptRecord") -> str:
         if waited_s := round_.get("guest_wait_s"):
             return (
                 f"After the switchover the guest waited {format_duration(waited_s)} in total for "
-                f"{plural(round_['awaited_pages'], 'page')}, during "
-                f"{format_duration(round_['seconds'] + round_['stood_s'])} of post-copy."
+                f"{plural(round_['faulted_pages'], 'page')}, during "
+                f"{format_duration(round_['seconds'] + round_['stalled_s'])} of post-copy."
             )
     return ""
 

@@ -24,7 +24,7 @@ class Compress(enum.Enum):
     """Always compress at `level`."""
 
 
-class Marking(enum.Enum):
+class DirtyClearing(enum.Enum):
     """When a page's dirty bit is cleared."""
 
     ROUND = "round"
@@ -46,7 +46,7 @@ class MigrationOptions:
     - `rate_bytes_per_s`: limit for all streams together; 0 for none.
     - `downtime_s`: target downtime; 0 for the node's own limit.
     - `delta_bytes`: size of the source's cache for delta encoding; 0 disables it.
-    - `kept`: skip pages that the target has cached from an earlier run of the VM.
+    - `reuse`: skip pages that the target has cached from an earlier run of the VM.
     - `checked`: add a checksum to every batch.
     - `stripe`: spread the streams over all reachable networks.
     - `encrypted`: use TLS for all traffic between the two nodes.
@@ -56,10 +56,10 @@ class MigrationOptions:
     compress: Compress = Compress.OFF
     level: int = 1
     delta_bytes: int = 0
-    kept: bool = False
+    reuse: bool = False
     checked: bool = True
     stripe: bool = False
-    marking: Marking = Marking.PEEK
+    clear_dirty: DirtyClearing = DirtyClearing.PEEK
     rate_bytes_per_s: int = 0
     downtime_s: float = 0.0
     encrypted: bool = False

@@ -103,15 +103,28 @@ class LinuxTracking(enum.Enum):
 
 
 class WitnessState(enum.Enum):
-    """The witness as seen by one node. The values are part of the wire format."""
+    """The witness as seen by one node."""
 
-    UNKNOWN = "it has not been looked at yet"
-    UNREACHABLE = "it cannot be read or written"
-    FREE = "nobody holds it"
-    OTHER = "another node holds it"
-    CONTENDING = "this node waits for the promises of its last holder to run out"
-    HELD = "this node holds it, and carries its vote"
-    NEWER = "it knows a newer vote configuration or view than this node lives by"
+    UNKNOWN = "unknown"
+    """It has not been looked at yet."""
+
+    UNREACHABLE = "unreachable"
+    """It cannot be read or written."""
+
+    FREE = "free"
+    """Nobody holds it."""
+
+    OTHER = "other"
+    """Another node holds it."""
+
+    CONTENDING = "contending"
+    """This node waits for the lease grants of its last holder to expire."""
+
+    HELD = "held"
+    """This node holds it, and carries its vote."""
+
+    NEWER = "newer"
+    """It knows a newer vote configuration or view than this node has."""
 
 
 class ResourceState(enum.Enum):

@@ -64,7 +64,7 @@ def scenario(name: str) -> Case:
 def cell(matrix_cell: Cell) -> Case:
     def run() -> str:
         played = cell_runner.run_cell(matrix_cell)
-        return played.reason if played.verdict is cell_runner.Verdict.BROKEN else ""
+        return played.reason if played.verdict is cell_runner.Verdict.VIOLATED else ""
 
     return Case("matrix", str(matrix_cell), run)
 

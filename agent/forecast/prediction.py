@@ -20,7 +20,7 @@ from agent.policies import Policy, Seen
 from agent.policies.basic import PostCopyAfter, Windows2008R2
 from protocol.messages import Figure, Forecast, PathEstimate, Savings, Spread, Window
 from protocol.messages.reports import LONG_ROUND_TRIP_S
-from protocol.migration_options import Compress, Marking, MigrationOptions
+from protocol.migration_options import Compress, DirtyClearing, MigrationOptions
 from protocol.names import PAGE_BYTES
 
 HEADER_OVERHEAD = 0.005
@@ -50,7 +50,7 @@ class Sample:
     windows: tuple[Window, ...]
     pages: int
     zero_share: float = 0.0
-    packed_share: float = 1.0
+    compressed_share: float = 1.0
     packed_bytes_per_s: float = 0.0
     write_positions: tuple[float, ...] = UNIFORM_POSITIONS
     usable_pages: int = 0
@@ -73,7 +73,7 @@ def predict(sample: Sample, path: PathEstimate, name: str, policy: Policy, seen:
     `seen` is the policy's input before the first round. Raises `Refused` if the policy fails.
     """
     curves = {bound: WorkingSetCurve.fit(sample.windows, sample.pages, bound) for bound in _BOUNDS}
-    options = seen.travel
+    options = seen.transfer_options
     simulations: list[SimulatedMigration] = []
     outcomes: list[Outcome] = []
     for write_bound, speed_bound in CORNERS:
@@ -128,20 +128,22 @@ def estimate_load(
 ) -> Load:
     """Return the data to transfer. The slowest network is paired with the smallest savings."""
     compresses, time_bound = options.compress is not Compress.OFF, _INVERSE_BOUND[speed_bound]
-    packed = min(sample.packed_share, 1.0) if compresses else 1.0
+    packed = min(sample.compressed_share, 1.0) if compresses else 1.0
     kept, changed, page_s = 0.0, 1.0, 0.0
     if savings is not None:
-        if compresses and savings.packed_share is not None:
-            packed = _bound(savings.packed_share, time_bound)
+        if compresses and savings.compressed_share is not None:
+            packed = _bound(savings.compressed_share, time_bound)
         kept, changed = (
-            _bound(savings.kept_share, speed_bound),
+            _bound(savings.cached_share, speed_bound),
             _bound(savings.delta_share, time_bound),
         )
         page_s = _bound(savings.page_s, time_bound)
     zeros = round(sample.pages * sample.zero_share)
     first, later = packed * (1 - kept), packed * changed
-    marking = Marking.SENT if sample.compare_s else options.marking  # copied as it is sent
-    return Load(sample.pages, zeros, first, marking, sample.write_positions, later, page_s)
+    clear_dirty = (
+        DirtyClearing.SENT if sample.compare_s else options.clear_dirty
+    )  # copied as it is sent
+    return Load(sample.pages, zeros, first, clear_dirty, sample.write_positions, later, page_s)
 
 
 def wire_speed(
@@ -152,7 +154,7 @@ def wire_speed(
     if options.rate_bytes_per_s:
         speed = min(speed, float(options.rate_bytes_per_s))
     if options.compress is not Compress.OFF and sample.packed_bytes_per_s:
-        compressor_rate = sample.packed_bytes_per_s * sample.packed_share * options.streams
+        compressor_rate = sample.packed_bytes_per_s * sample.compressed_share * options.streams
         speed = min(speed, compressor_rate)
     return max(speed, 1.0)
 

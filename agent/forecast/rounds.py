@@ -19,7 +19,7 @@ from agent.forecast.working_set import WorkingSetCurve
 from agent.policies import Another, Failed, Policy, PostCopy, Seen, ask
 from protocol.errors import Refused
 from protocol.messages import RoundRecord
-from protocol.migration_options import Marking
+from protocol.migration_options import DirtyClearing
 from protocol.names import PAGE_BYTES
 
 STEADY_ROUNDS = 4
@@ -45,7 +45,7 @@ class Load:
     pages: int
     zero_pages: int
     share: float
-    marking: Marking
+    clear_dirty: DirtyClearing
     write_positions: tuple[float, ...] = UNIFORM_POSITIONS
     later_share: float = 1.0
     page_s: float = 0.0
@@ -154,7 +154,7 @@ class DirtyModel:
     def pages(self) -> float:
         if self._window_s is None:
             return float(self._load.pages)
-        if self._load.marking is Marking.SENT:
+        if self._load.clear_dirty is DirtyClearing.SENT:
             return float(self._curve.sizes @ self._shares)
         return self._curve.pages_in(self._window_s)
 
@@ -177,7 +177,7 @@ class DirtyModel:
         overhead_s = speed.round_overhead_s - overlap_s
         seconds = overhead_s + max(0.0, pages - zeros) * page_s
         deferred = 0.0
-        if self._load.marking is Marking.PEEK:
+        if self._load.clear_dirty is DirtyClearing.PEEK:
             seconds, deferred = self._solve_deferral(pages - zeros, overhead_s, page_s, pace)
         if not first:  # a round ends only after the previous one is acknowledged
             seconds = max(seconds, overlap_s - speed.compare_s)
@@ -244,7 +244,7 @@ class DirtyModel:
             round(wire_bytes),
             seconds,
             round(dirty),
-            left_pages=round(deferred),
+            deferred_pages=round(deferred),
             throttle=throttle,
         )
 

@@ -100,7 +100,7 @@ def forecast_reply(action: SampleWrites, sample: Sample, cost_s: float) -> Write
         action.order,
         windows=sample.windows,
         zero_share=sample.zero_share,
-        packed_share=sample.packed_share,
+        compressed_share=sample.compressed_share,
         forecasts=predict_all(action.order, sample, action.limits, action.policies),
         cost_s=cost_s,
     )

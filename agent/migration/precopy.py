@@ -215,7 +215,7 @@ def _on_connection_broken(
         last = precopy.rounds[-1]
         updated = replace(updated, rounds=precopy.rounds[:-1], latest_progress=last)
         if precopy.in_flight_since_s is not None:  # the next round has reset these
-            updated = replace(updated, reconnects=last.resumed, stalled_s=last.stood_s)
+            updated = replace(updated, reconnects=last.resumed, stalled_s=last.stalled_s)
     elif isinstance(state, ReadyToPause):
         updated = replace(updated, waited_s=precopy.waited_s + now - state.since_s)
     message = f"The connection of attempt {order.attempt} over {precopy.network} broke: {reason}"
@@ -232,7 +232,10 @@ def with_reconnect_stats(record: RoundRecord, precopy: PrecopyProgress) -> Round
     if not precopy.reconnects:
         return record
     return replace(
-        record, resumed=precopy.reconnects, stood_s=precopy.stalled_s, resumed_over=precopy.network
+        record,
+        resumed=precopy.reconnects,
+        stalled_s=precopy.stalled_s,
+        resumed_over=precopy.network,
     )
 
 

@@ -51,7 +51,7 @@ class Clark(Policy):
             raise ValueError(f"patience is {self.patience}; it must be at least 1")
 
     def _high(self, seen: Seen) -> float:
-        return seen.travel.rate_bytes_per_s or self.high_bytes_per_s
+        return seen.transfer_options.rate_bytes_per_s or self.high_bytes_per_s
 
     def first(self, seen: Seen) -> Another:
         rate = min(self.low_bytes_per_s, self._high(seen))

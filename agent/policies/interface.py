@@ -65,15 +65,16 @@ class Seen:
     """Everything that a policy knows about a migration.
 
     `rounds`: the rounds so far, oldest first; on a long link, the last one's time is an estimate.
-    `pages`: the VM's size. `travel`: the migration's options. `pause_max_s`: the node's default
-    downtime target. `rounds_max`: the round limit of Windows Server 2008 R2. `bound_rounds` and
+    `pages`: the VM's size. `transfer_options`: the migration's options. `pause_max_s`: the
+    node's default downtime target.
+    `rounds_max`: the round limit of Windows Server 2008 R2. `bound_rounds` and
     `bound_s`: hard limits for every policy. `lag_s`: the time since the last round's dirty pages
     were counted.
     """
 
     rounds: Sequence[RoundRecord]
     pages: int
-    travel: MigrationOptions = DEFAULT_MIGRATION_OPTIONS
+    transfer_options: MigrationOptions = DEFAULT_MIGRATION_OPTIONS
     pause_max_s: float = DEFAULT_DOWNTIME_S
     rounds_max: int = 10
     bound_rounds: int = 200
@@ -85,7 +86,7 @@ class Seen:
     @property
     def downtime_s(self) -> float:
         """The downtime target: the migration's if it has one, otherwise the node's default."""
-        return self.travel.downtime_s or self.pause_max_s
+        return self.transfer_options.downtime_s or self.pause_max_s
 
     @property
     def last(self) -> RoundRecord:
@@ -136,7 +137,7 @@ class Seen:
         pages = pages_per_s(busy)
         if busy.round == 0:
             pages = min(pages, SCATTERED_PAGES_PER_S)
-        if limit := self.travel.rate_bytes_per_s:
+        if limit := self.transfer_options.rate_bytes_per_s:
             pages = min(pages, limit * transferred_pages(busy) / max(busy.wire_bytes, 1))
         return int(pages * seconds)
 
@@ -188,7 +189,7 @@ def transferred_pages(record: RoundRecord) -> int:
 
     Zero and cached pages cost almost nothing, and count only if the round had no others.
     """
-    return record.pages - record.zero_pages - record.kept_pages or record.pages
+    return record.pages - record.zero_pages - record.cached_pages or record.pages
 
 
 def pages_per_s(record: RoundRecord) -> float:

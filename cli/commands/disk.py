@@ -151,11 +151,10 @@ async def owner(
 def force(
     prompter: Prompter,
     name: Name,
-    oath: Annotated[
+    confirm: Annotated[
         str | None,
         typer.Option(
             "--confirm",
-            "--oath",
             metavar="PHRASE",
             help=f'Confirm with "{DISK_PHRASE}", after checking that they are. Default: prompt. '
             "Required in scripts and with --json.",
@@ -166,10 +165,10 @@ def force(
 
     If one of those nodes is still writing, data is destroyed. You must confirm that they are off.
     """
-    confirm_phrase(prompter, oath, DISK_PHRASE, UNFENCED_WARNING)
+    confirm_phrase(prompter, confirm, DISK_PHRASE, UNFENCED_WARNING)
 
     async def command(session: Session) -> int:
-        row = await session.api.post(path("disks", name, "force"), {"oath": True})
+        row = await session.api.post(path("disks", name, "force"), {"confirm": True})
         session.show(row, lambda: views.disk(row))
         return EXIT_OK
 

@@ -36,7 +36,7 @@ def estimate(
     compress: migrate.Compression = None,
     level: migrate.Level = None,
     encrypt: migrate.Encrypt = None,
-    marking: migrate.DirtyClear = None,
+    clear_dirty: migrate.DirtyClear = None,
     rate: migrate.Rate = None,
     downtime: migrate.Downtime = None,
 ) -> Command:
@@ -48,7 +48,10 @@ def estimate(
     body = migrate.request_body(
         {
             **{"to": to, "policy": policy, "window": window, "streams": streams, "level": level},
-            **{"compress": compress and compress.value, "marking": marking and marking.value},
+            **{
+                "compress": compress and compress.value,
+                "clear_dirty": clear_dirty and clear_dirty.value,
+            },
             **{"rate": rate, "downtime": downtime, "encrypt": encrypt},
         }
     )

@@ -14,7 +14,7 @@ from cli.render.progress import MigrationProgress, has_ended
 from cli.results import OperationFailed, show_result
 from cli.session import Command, Data, Session, examples
 from cli.waiting import follow
-from protocol.migration_options import STREAMS_MAX, ZSTD_LEVELS, Compress, Marking
+from protocol.migration_options import STREAMS_MAX, ZSTD_LEVELS, Compress, DirtyClearing
 from protocol.names import Priority, Verify
 from protocol.units import parse_rate, parse_seconds, parse_size
 
@@ -64,7 +64,6 @@ ImageCache = Annotated[
     bool | None,
     typer.Option(
         "--reuse/--no-reuse",
-        "--kept/--no-kept",
         rich_help_panel=FEATURES_PANEL,
         help="Reuse pages that the target has cached from when the VM last ran there.",
     ),
@@ -94,10 +93,9 @@ Stripe = Annotated[
     ),
 ]
 DirtyClear = Annotated[
-    Marking | None,
+    DirtyClearing | None,
     typer.Option(
         "--clear-dirty",
-        "--marking",
         rich_help_panel=TUNING_PANEL,
         help="When a page's dirty bit is cleared. round: at the start of the round. sent: when "
         "the page is sent. peek: like round, but pages dirtied again wait for the next "
@@ -233,11 +231,11 @@ def migrate(
     compress: Compression = None,
     level: Level = None,
     delta: Delta = None,
-    kept: ImageCache = None,
+    reuse: ImageCache = None,
     checksum: Checksum = None,
     encrypt: Encrypt = None,
     stripe: Stripe = None,
-    marking: DirtyClear = None,
+    clear_dirty: DirtyClear = None,
     rate: Rate = None,
     downtime: Downtime = None,
     queue: Queue = False,
@@ -259,8 +257,8 @@ def migrate(
         {
             **{"to": to, "policy": policy, "verify": verify.value, "streams": streams},
             **{"compress": compress and compress.value, "level": level, "delta": delta},
-            **{"storage": storage, "kept": kept, "checksum": checksum, "stripe": stripe},
-            **{"encrypt": encrypt, "marking": marking and marking.value},
+            **{"storage": storage, "reuse": reuse, "checksum": checksum, "stripe": stripe},
+            **{"encrypt": encrypt, "clear_dirty": clear_dirty and clear_dirty.value},
             **{"rate": rate, "downtime": downtime, "priority": priority and priority.value},
         }
     )

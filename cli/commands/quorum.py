@@ -150,11 +150,10 @@ def force(
     nodes: Annotated[
         list[str], typer.Argument(metavar="NODE...", help="Nodes that are to run the cluster.")
     ],
-    oath: Annotated[
+    confirm: Annotated[
         str | None,
         typer.Option(
             "--confirm",
-            "--oath",
             metavar="PHRASE",
             help=f'Confirm with "{QUORUM_PHRASE}", after checking that this is true. Default: '
             "prompt. Required in scripts and with --json.",
@@ -167,10 +166,10 @@ def force(
     Only their votes count until other nodes return. If any other node is still running, VMs can run
     twice, so you must confirm that none is.
     """
-    confirm_phrase(prompter, oath)
+    confirm_phrase(prompter, confirm)
 
     async def command(session: Session) -> int:
-        body = {"nodes": nodes, "oath": True, **(start_body(ignore_persistent_state) or {})}
+        body = {"nodes": nodes, "confirm": True, **(start_body(ignore_persistent_state) or {})}
         return report(session, await session.api.post("/quorum/force", body))
 
     return command

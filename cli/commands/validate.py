@@ -43,9 +43,7 @@ async def validate(
     tests: Annotated[
         bool, typer.Option("--list", help="List the tests instead of running them.")
     ] = False,
-    kept: Annotated[
-        bool, typer.Option("--history", "--kept", help="List earlier validations.")
-    ] = False,
+    history: Annotated[bool, typer.Option("--history", help="List earlier validations.")] = False,
     show: Annotated[
         int | None,
         typer.Option(metavar="NUMBER", min=1, help="Show the result of an earlier validation."),
@@ -59,7 +57,7 @@ async def validate(
         known = await session.api.get("/validation-tests")
         session.show(known, lambda: [validations.catalogue(known)])
         return EXIT_OK
-    if kept:
+    if history:
         rows = await session.api.get("/validations")
         session.show(rows, lambda: [validations.history(rows)])
         return EXIT_OK

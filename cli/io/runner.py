@@ -244,7 +244,7 @@ class ParseError(CliError):
     """A Typer usage error as one line, which ends with the right command if that is known."""
 
     exit_code = EXIT_USAGE
-    code = "bad-words"
+    code = "usage-error"
 
     def __init__(self, error: Exception, args: Sequence[str], corrections: Sequence[str]) -> None:
         detail = error.format_message() if hasattr(error, "format_message") else str(error)

@@ -34,8 +34,8 @@ def estimate(data: Row) -> Renderables:
         lines.append(f"Preparation and cleanup: {_format_range(setup, format_duration)}.")
     if data["zero_share"] > 0.005:
         lines.append(f"Zero pages: {data['zero_share'] * 100:.0f} %.")
-    if data["packed_share"] < 1:
-        lines.append(f"Compressed size: {data['packed_share'] * 100:.0f} % of the original.")
+    if data["compressed_share"] < 1:
+        lines.append(f"Compressed size: {data['compressed_share'] * 100:.0f} % of the original.")
     tables = (curve(data["curve"]), policies(data["policies"]))
     return ["\n".join(lines), *tables, *map(_stop_reason, data["policies"]), RANGE_NOTE]
 
@@ -93,7 +93,8 @@ def drain(data: Row) -> Renderables:
         ]
         for place, row in enumerate(data["vms"], start=1)
     ]
-    title = f"Draining {data['node']}, {plural(data['at_once'], 'VM')} at a time"
+    vms = plural(data["concurrent_migrations"], "VM")
+    title = f"Draining {data['node']}, {vms} at a time"
     idle = "nothing to live migrate" if data.get("not_live") else "nothing to move"
     headings = (">order", "VM", "target", ">total", ">blackout")
     parts: list[Any] = [table(title, headings, rows)] if rows else [f"{title}: {idle}"]

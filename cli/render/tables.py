@@ -170,7 +170,7 @@ def heading(data: Row) -> list[str]:
     lines += [f"OUT OF SPACE: {reason}." for reason in data.get("out_of_space") or []]
     lines += [f"{wait['group']} is waiting: {wait['reason']}" for wait in data.get("waits") or []]
     lines += _critical_pauses(data.get("critical_pauses") or [])
-    lines += [wait["sentence"] for wait in data.get("isolation_waits") or []]
+    lines += [wait["message"] for wait in data.get("isolation_waits") or []]
     members: list[NodeLine] = data.get("nodes") or []
     lines += [node["join_reason"] for node in members if node.get("join_reason")]
     return lines
@@ -424,7 +424,7 @@ def reconnect_note(row: "Round") -> str:
     network = f" over {text(row['resumed_over'])}" if row["resumed_over"] else ""
     note = (
         f"Round {row['round']}: the connection was lost {times}; copying resumed{network} after "
-        f"{format_ms(row['stood_s'])}."
+        f"{format_ms(row['stalled_s'])}."
     )
     is_postcopy = row.get("guest_wait_s") is not None
     return note if is_postcopy else f"{note} The guest kept running."
@@ -525,7 +525,7 @@ def prediction_lines(row: "Attempt") -> list[str]:
     explained = row.get("explained")
     if not explained:
         return [line]
-    lines = [f"{line} {explained['sentence']}"]
+    lines = [f"{line} {explained['message']}"]
     if setup := predicted.get("setup_s"):
         lines.append(
             f"Copy: {format_duration(explained['copy_s'])}, predicted "

@@ -88,7 +88,7 @@ def summary(row: Data) -> Renderables:
     ]
     details += [f"Not checked: {line}" for line in row.get("not_checked", ())]
     head = f"{', '.join(row['nodes'])}, {plural(row['tested'], 'test')} in {seconds:.1f} s"
-    return [table(head, headings, cells), *details, f"{_result(row)}: {row['sentence']}"]
+    return [table(head, headings, cells), *details, f"{_result(row)}: {row['message']}"]
 
 
 def _result(row: Data) -> str:

@@ -17,13 +17,13 @@ INDENT = " " * 17
 
 def reasons(data: Row) -> Renderables:
     """Render the summary, then each answer with its causes, largest first."""
-    parts = [data["sentence"]]
+    parts = [data["message"]]
     parts += ["\n".join(answer(row)) for row in data["answers"]]
     return ["\n\n".join(parts)]
 
 
 def answer(row: Row) -> Iterator[str]:
-    yield row["sentence"]
+    yield row["message"]
     small = [
         candidate
         for candidate in row["causes"]
@@ -41,10 +41,10 @@ def answer(row: Row) -> Iterator[str]:
 
 def _cause(cause: Row) -> Iterator[str]:
     if cause["share"] is None:
-        yield f"  {cause['sentence']}"
+        yield f"  {cause['message']}"
     else:
         share = f"{cause['share'] * 100:.0f} %"
-        yield f"{share:>5}  {format_duration(cause['seconds']):>8}  {cause['sentence']}"
+        yield f"{share:>5}  {format_duration(cause['seconds']):>8}  {cause['message']}"
     indent = INDENT if cause["share"] is not None else "    "
     for evidence in cause["evidence"]:
         at = "" if evidence["at"] is None else f"{format_clock(evidence['at'])} "

@@ -146,9 +146,9 @@ async def force(page: Page) -> None:
 
     async def submit() -> None:
         chosen = picker.require("node")
-        if not oath.value:
+        if not confirm.value:
             raise UsageError(f"Check that {QUORUM_PHRASE}, and then confirm it.")
-        await page.api.post("/quorum/force", {"nodes": chosen, "oath": True})
+        await page.api.post("/quorum/force", {"nodes": chosen, "confirm": True})
 
     with Dialog(page, "Force Cluster Start", submit, "Force Cluster Start", danger=True):
         warning = (
@@ -161,7 +161,7 @@ async def force(page: Page) -> None:
             row["name"]: "connected" if row["incarnation"] else "not connected" for row in nodes
         }
         picker = CheckList("Nodes", remarks, [row["name"] for row in nodes if row["incarnation"]])
-        oath = check_field(f"I have checked that {QUORUM_PHRASE}")
+        confirm = check_field(f"I have checked that {QUORUM_PHRASE}")
 
 
 COMMANDS: dict[str, Command] = {"quorum": configure, "force-quorum": force}

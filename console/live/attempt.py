@@ -115,7 +115,7 @@ def render_summary(attempt: Attempt) -> Markup:
 def render_details(attempt: Attempt, memory_map: Data | None, why: Data | None) -> Markup:
     """Return everything below the memory map. `memory_map` is the current one, if any."""
     measured = rates.intervals(attempt, memory_map)
-    chart = rates.render(measured, attempt["travel"]["rate_bytes_per_s"])
+    chart = rates.render(measured, attempt["transfer_options"]["rate_bytes_per_s"])
     return tag(
         "div.sections",
         section("Dirty rate against bandwidth", chart),
@@ -221,7 +221,7 @@ def _forecast(attempt: Attempt) -> Content:
         rows.append([label, show(predicted[key]), f"{show(least)} to {show(most)}", measured])
     return (
         table(("", "Predicted", "Range", "Measured"), rows),
-        note(explained["sentence"] if explained else f"Based on {predicted['basis']}."),
+        note(explained["message"] if explained else f"Based on {predicted['basis']}."),
     )
 
 
@@ -242,7 +242,7 @@ def _why(attempt: Attempt, why: Data | None) -> Content:
             tag("h4", TOPICS.get(answer["about"], answer["about"].capitalize())),
             tag(
                 "div",
-                tag("p", answer["sentence"]),
+                tag("p", answer["message"]),
                 tag("ul.causes", map(_cause, answer["causes"])) if answer["causes"] else None,
                 (note(f"Not recorded: {fact}") for fact in answer["unrecorded"]),
             ),
@@ -262,7 +262,7 @@ def _cause(cause: Data) -> Markup:
         figure,
         tag(
             "div",
-            cause["sentence"],
+            cause["message"],
             (tag("div.muted", evidence["text"]) for evidence in cause["evidence"]),
         ),
     )

@@ -54,7 +54,7 @@ def banners(state: ClusterState) -> Iterator[Note]:
     elif quorum["forced"]:
         yield Note(WARN, "The cluster runs without a majority of its votes.", title="Forced quorum")
     if waits := status.get("isolation_waits"):
-        text = " ".join(wait["sentence"] for wait in waits[:WAITS_MAX])
+        text = " ".join(wait["message"] for wait in waits[:WAITS_MAX])
         more = f" hvlab status lists all {len(waits)}." if len(waits) > WAITS_MAX else ""
         yield Note(WARN, text + more, title="Failover is delayed")
     if sentences := status.get("no_spare"):

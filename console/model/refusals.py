@@ -54,7 +54,7 @@ class ChangeRefused(RequestRefused):
     """A refusal that knows its request."""
 
     def __init__(self, refusal: RequestRefused, request: Request) -> None:
-        super().__init__(refusal.status, refusal.code, refusal.sentence, refusal.body)
+        super().__init__(refusal.status, refusal.code, refusal.message, refusal.body)
         self.request = request
 
 
@@ -72,7 +72,7 @@ def label_at_fault(refusal: ChangeRefused, labels: Mapping[str, str]) -> str:
     `labels` has a dialog's labels by the API's names. A collection such as `vms` stands for the
     item of it that the request's path names.
     """
-    message = refusal.sentence
+    message = refusal.message
     sent = {refusal.request.segments[0], *_field_names(refusal.request.body)} & labels.keys()
     suspects = [*QUOTED_FIELD.findall(message), *BARE_FIELD.findall(message)]
     suspects += [name for name in FIELDS_BY_CODE.get(refusal.code, ()) if name in sent]

@@ -30,9 +30,9 @@ def progress(row: Data) -> tuple[Note, float]:
 
 def verdict(row: Data) -> Note:
     if row.get("inconclusive"):
-        return Note(WARN, row["sentence"], title="The validation was inconclusive")
+        return Note(WARN, row["message"], title="The validation was inconclusive")
     tone, title = VERDICTS.get(row["result"], (WARN, "The validation was cancelled"))
-    return Note(tone, row["sentence"], title=title)
+    return Note(tone, row["message"], title=title)
 
 
 def results(row: Data) -> Table:

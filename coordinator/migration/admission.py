@@ -45,7 +45,7 @@ def check_options(migration_options: MigrationOptions) -> Declined | None:
     try:
         migration_options.validate()
     except Refused as exc:
-        return Declined(ErrorCode.BAD_TRAVEL, str(exc))
+        return Declined(ErrorCode.BAD_TRANSFER_OPTIONS, str(exc))
     return None
 
 

@@ -69,7 +69,7 @@ def open_writes(state: CoreState, row: AttemptRow, vm: VmRow, node: NodeName) ->
         epoch=vm.epoch,
         asked_at=state.steady,
         asked_clock_step_s=state.clock_step_s,
-        travel=options.apply_node_limits(state, row.travel, vm.owner, node),
+        transfer_options=options.apply_node_limits(state, row.transfer_options, vm.owner, node),
         rates=options.network_rates(state, vm.owner, node),
         preferred_network=preferred_network(state, vm, target),
     )
@@ -199,7 +199,10 @@ class MigrateVmPlan(Operation[MigrateVm]):
             self.body.verify,
         )
         return replace(
-            row, travel=migration_options, priority=self.body.priority, because=self.because
+            row,
+            transfer_options=migration_options,
+            priority=self.body.priority,
+            because=self.because,
         )
 
     def _enqueue(

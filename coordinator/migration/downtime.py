@@ -22,7 +22,7 @@ PART_NAMES = {
 
 def missed_downtime(row: AttemptRow) -> MissedDowntime | None:
     """Return the miss of a committed attempt, or None if it had no target or has not missed it."""
-    target_s = row.travel.downtime_s
+    target_s = row.transfer_options.downtime_s
     if not target_s and row.policy.partition(":")[0] in POLICIES_WITH_TARGET:
         target_s = DEFAULT_DOWNTIME_S
     if not target_s or row.decision is not Decision.COMMITTED:
@@ -31,7 +31,7 @@ def missed_downtime(row: AttemptRow) -> MissedDowntime | None:
         return None
     cause, details = _largest_cause(row)
     sentence = f"The downtime target of {format_duration(target_s)} was missed: {details}."
-    return {"target_s": target_s, "cause": cause, "sentence": sentence}
+    return {"target_s": target_s, "cause": cause, "message": sentence}
 
 
 def round_trip_s(row: AttemptRow) -> float:

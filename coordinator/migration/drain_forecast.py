@@ -83,7 +83,7 @@ class DrainForecast:
         ]
         return {
             "node": self.node,
-            "at_once": self.slots,
+            "concurrent_migrations": self.slots,
             "order": [row["vm"] for row in rows],
             "vms": rows,
             "stay": [{"vm": vm, "reason": why} for vm, why in sorted(self._unmovable.items())],

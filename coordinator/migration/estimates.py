@@ -174,9 +174,11 @@ class Estimator:
         vm = self.context.state.cache.vms.get(row.vm)
         if not self.context.state.config.forecasts or vm is None:
             return
-        path = self._estimate_path(vm, row.target, row.travel)
+        path = self._estimate_path(vm, row.target, row.transfer_options)
         policies = (row.policy or self.context.state.config.policy,)
-        self._request_sample(ForAttempt(row.id), vm, path, policies, row.travel, ATTEMPT_WINDOW_S)
+        self._request_sample(
+            ForAttempt(row.id), vm, path, policies, row.transfer_options, ATTEMPT_WINDOW_S
+        )
 
     def begin(self, plan: EstimatePlan) -> None:
         """Start an estimate that has passed its checks."""
@@ -381,7 +383,7 @@ def estimate_data(
         "basis": pending.path.basis,
         "wire_bytes_per_s": spread_data(pending.path.wire_bytes_per_s),
         "zero_share": result.zero_share,
-        "packed_share": result.packed_share,
+        "compressed_share": result.compressed_share,
         "savings": savings_data(pending.path.savings),
         "curve": curve_data(result.windows),
         "cost_s": result.cost_s,

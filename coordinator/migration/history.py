@@ -17,7 +17,7 @@ from coordinator.networks.networks import migration_networks
 from coordinator.store.rows import AttemptRow, VmRow
 from coordinator.txn.state import CoreState
 from protocol.messages import PathEstimate, Spread, Window
-from protocol.migration_options import Compress, Marking, MigrationOptions
+from protocol.migration_options import Compress, DirtyClearing, MigrationOptions
 from protocol.names import PAGE_BYTES, Member, NetworkName, NodeName, Outcome, VmName
 
 HISTORY_LENGTH = 8
@@ -115,11 +115,13 @@ def _link_of(state: CoreState, row: AttemptRow, networks: Sequence[NetworkName])
     if row.network is not None:
         networks = [row.network, *(name for name in networks if name != row.network)]
     memory_bytes = _memory_bytes(row)
-    return estimate_link(state.config, networks, row.source, row.target, memory_bytes, row.travel)
+    return estimate_link(
+        state.config, networks, row.source, row.target, memory_bytes, row.transfer_options
+    )
 
 
 def _memory_bytes(row: AttemptRow) -> int:
-    return (row.rounds[0].pages + row.rounds[0].left_pages) * PAGE_BYTES
+    return (row.rounds[0].pages + row.rounds[0].deferred_pages) * PAGE_BYTES
 
 
 def _link_throughput(link: LinkEstimate) -> Spread:
@@ -168,7 +170,7 @@ def previous_write_samples(state: CoreState, vm: VmName, since: int = 0) -> tupl
         if row.predicted is None:
             continue
         first, seen = row.rounds[0], row.predicted.windows
-        if row.travel.marking is Marking.SENT or first.throttle:
+        if row.transfer_options.clear_dirty is DirtyClearing.SENT or first.throttle:
             return seen  # the round's dirty count is too low in these modes
         dirtied = float(first.dirty_pages_at_end)
         shorter = tuple(window for window in seen if window.seconds < first.seconds)
@@ -220,12 +222,14 @@ def _similar_attempts(
     Encrypted and unencrypted attempts are never mixed, because encryption is several times slower.
     """
     compresses = migration_options.compress is not Compress.OFF
-    comparable = [row for row in rows if row.travel.encrypted == migration_options.encrypted]
+    comparable = [
+        row for row in rows if row.transfer_options.encrypted == migration_options.encrypted
+    ]
     similar = [
         row
         for row in comparable
-        if row.travel.streams == migration_options.streams
-        and (row.travel.compress is not Compress.OFF) == compresses
+        if row.transfer_options.streams == migration_options.streams
+        and (row.transfer_options.compress is not Compress.OFF) == compresses
     ]
     return similar or comparable
 
@@ -233,7 +237,7 @@ def _similar_attempts(
 def wire_bytes_per_s(row: AttemptRow) -> float:
     """Return the throughput of the largest round, or 0 if it sent too little to be a measure."""
     largest = max(row.rounds, key=lambda record: record.wire_bytes)
-    if 2 * (largest.kept_pages + largest.delta_pages) > largest.pages:
+    if 2 * (largest.cached_pages + largest.delta_pages) > largest.pages:
         return 0.0
     if largest.wire_bytes < MIN_SAMPLE_BYTES or largest.seconds <= 0:
         return 0.0

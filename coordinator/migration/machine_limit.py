@@ -52,12 +52,17 @@ def unreached_rate(state: CoreState, row: AttemptRow, limit_bytes_per_s: int) ->
     if not row.rounds or row.network is None:
         return 0.0
     record = _largest_round(row)
-    skipped_pages = record.zero_pages + record.kept_pages + record.delta_pages
+    skipped_pages = record.zero_pages + record.cached_pages + record.delta_pages
     if record.load is None or 2 * skipped_pages >= record.pages:
         return 0.0
     # Of a striped migration, this counts one network.
     link = estimate_link(
-        state.config, [row.network], row.source, row.target, record.pages * PAGE_BYTES, row.travel
+        state.config,
+        [row.network],
+        row.source,
+        row.target,
+        record.pages * PAGE_BYTES,
+        row.transfer_options,
     )
     if math.isinf(link.bytes_per_s):
         return 0.0

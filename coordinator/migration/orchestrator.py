@@ -263,7 +263,7 @@ class Orchestrator(Component):
             active.measurements = replace(active.measurements, rounds=rounds)
         elif ended.rounds:
             fetched = ended.rounds[0]
-            self._record_step(active, Step.PULL, ago_s=fetched.seconds + fetched.stood_s)
+            self._record_step(active, Step.PULL, ago_s=fetched.seconds + fetched.stalled_s)
             active.measurements = replace(active.measurements, fetched=fetched)
         measurements = active.measurements
         active.measurements = replace(
@@ -460,7 +460,7 @@ class Orchestrator(Component):
             state.config.token(cluster, row.id),
             Verify(row.verify),
             migration_slots.slots_per_node(state.cache, target.node),
-            self._certificate(source) if row.travel.encrypted else b"",
+            self._certificate(source) if row.transfer_options.encrypted else b"",
             is_paused=vm.paused,
             checks_memory=options.checks_memory(state.cache),
         )
@@ -486,10 +486,10 @@ class Orchestrator(Component):
             state.config.token(cluster, row.id),
             row.verify,
             row.policy,
-            row.travel,
+            row.transfer_options,
             row.rates,
             migration_slots.slots_per_node(state.cache, source.node),
-            self._certificate(target) if row.travel.encrypted else b"",
+            self._certificate(target) if row.transfer_options.encrypted else b"",
             checks_memory=options.checks_memory(state.cache),
         )
         self._context.send(source, message)

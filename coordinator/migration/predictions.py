@@ -37,7 +37,7 @@ def predicted_data(row: AttemptRow) -> api.Predicted | None:
     """Return the attempt's prediction. `bounds` are least, most and the policy's limit."""
     if (prediction := row.predicted) is None:
         return None
-    predicted, path = prediction.forecast, prediction.way
+    predicted, path = prediction.forecast, prediction.path
     return {
         "policy": predicted.policy,
         "rounds": predicted.rounds.likely,
@@ -104,9 +104,9 @@ def explained_data(row: AttemptRow) -> api.Explained | None:
         "setup_s": measured_setup_s(row),
         "goodput_ratio": goodput,
         "dirtying_ratio": dirtying,
-        "travelled_ratio": sent,
+        "first_round_ratio": sent,
         "cpu_share": cpu,
-        "sentence": explain_error(errors, causes, blackout_note),
+        "message": explain_error(errors, causes, blackout_note),
     }
 
 
@@ -130,7 +130,7 @@ def measured_setup_s(row: AttemptRow) -> float:
     assert row.ended_at is not None, "only an attempt that has ended can be measured"
     # The last round is a part of the blackout, except in post-copy.
     rounds = row.rounds if row.is_postcopy else row.rounds[:-1]
-    inside = sum(record.seconds + record.stood_s for record in rounds)
+    inside = sum(record.seconds + record.stalled_s for record in rounds)
     inside += sum(seconds for _, seconds in row.parts)
     return max(0.0, row.ended_at - row.asked_at - row.waited_s - inside)
 
@@ -153,25 +153,25 @@ def _throughput_ratio(row: AttemptRow, prediction: Prediction) -> float:
         return 1.0
     largest = max(copied, key=lambda record: record.wire_bytes)
     speed = largest.wire_bytes / largest.sending_s
-    return speed / max(prediction.way.wire_bytes_per_s.likely, 1.0)
+    return speed / max(prediction.path.wire_bytes_per_s.likely, 1.0)
 
 
 def _measures_throughput(record: RoundRecord) -> bool:
     """Return whether the round measures throughput, which it does not if most pages were
     skipped.
     """
-    return 2 * (record.kept_pages + record.delta_pages) < record.pages
+    return 2 * (record.cached_pages + record.delta_pages) < record.pages
 
 
 def _sent_ratio(row: AttemptRow, prediction: Prediction) -> float:
     """Return measured / predicted bytes sent for the first round's non-zero pages."""
     first = row.rounds[0]
     page_bytes = (first.pages - first.zero_pages) * PAGE_BYTES
-    savings, predicted = prediction.way.savings, prediction.packed_share
+    savings, predicted = prediction.path.savings, prediction.compressed_share
     if savings is not None:
-        packed = savings.packed_share
+        packed = savings.compressed_share
         predicted = (predicted if packed is None else packed.likely) * (
-            1 - savings.kept_share.likely
+            1 - savings.cached_share.likely
         )
     return first.wire_bytes / page_bytes / max(predicted, MIN_SENT_SHARE) if page_bytes else 1.0
 
@@ -184,7 +184,7 @@ def _dirtying_ratio(row: AttemptRow, prediction: Prediction) -> float:
 
 def _cpu_share(row: AttemptRow) -> float:
     """Return the average CPU utilization per stream."""
-    seconds = sum(record.seconds for record in row.rounds) * max(row.travel.streams, 1)
+    seconds = sum(record.seconds for record in row.rounds) * max(row.transfer_options.streams, 1)
     return sum(record.cpu_s for record in row.rounds) / seconds if seconds > 0 else 0.0
 
 
@@ -195,7 +195,7 @@ def _fixed_causes(row: AttemptRow, prediction: Prediction) -> list[Cause]:
         (
             "reserving memory, connecting and cleaning up",
             measured_setup_s(row),
-            prediction.way.setup_s,
+            prediction.path.setup_s,
         ),
         ("the blackout", measured_figures(row)["blackout_s"], forecast.blackout_s),
     )
@@ -207,9 +207,9 @@ def _fixed_causes(row: AttemptRow, prediction: Prediction) -> list[Cause]:
         for name, took_s, expected in parts
         if abs(took_s - expected.likely) > TOLERANCE * forecast.total_s.likely
     ]
-    stood_s = sum(record.stood_s for record in row.rounds)
-    if stood_s > TOLERANCE * forecast.total_s.likely:
-        causes.append(Cause(f"the connection was down for {format_duration(stood_s)}", True))
+    stalled_s = sum(record.stalled_s for record in row.rounds)
+    if stalled_s > TOLERANCE * forecast.total_s.likely:
+        causes.append(Cause(f"the connection was down for {format_duration(stalled_s)}", True))
     return causes
 
 
@@ -280,10 +280,10 @@ def savings_data(savings: Savings | None) -> api.Savings | None:
     """Return the savings as API data, or None if every page is sent in full."""
     if savings is None:
         return None
-    packed = savings.packed_share
+    packed = savings.compressed_share
     return {
-        "kept_share": spread_data(savings.kept_share),
-        "packed_share": None if packed is None else spread_data(packed),
+        "cached_share": spread_data(savings.cached_share),
+        "compressed_share": None if packed is None else spread_data(packed),
         "delta_share": spread_data(savings.delta_share),
     }
 

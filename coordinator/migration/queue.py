@@ -74,7 +74,7 @@ def as_attempt(state: CoreState, row: QueuedRow, reason: str) -> AttemptRow:
         asked_at=row.asked_at,
         asked_clock_step_s=row.asked_clock_step_s,
         reason=reason,
-        travel=row.travel,
+        transfer_options=row.transfer_options,
         priority=row.priority,
         queued_s=max(0.0, state.steady - row.asked_at),
     )

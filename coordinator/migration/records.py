@@ -8,7 +8,7 @@ from coordinator.migration.machine_limit import machine_limit_data
 from coordinator.migration.predictions import explained_data, predicted_data
 from coordinator.store.rows import AttemptRow
 from coordinator.txn.state import CoreState
-from protocol.api.attempts import AttemptRecord, Round, RoundPhase, Travel
+from protocol.api.attempts import AttemptRecord, Round, RoundPhase, TransferOptions
 from protocol.error_codes import find_code
 from protocol.failure_causes import CONNECTION_RESET, NO_MIGRATION_NETWORK
 from protocol.messages import BlackoutPart, RoundRecord
@@ -109,7 +109,7 @@ def goodput_bytes_per_s(rounds: tuple[RoundRecord, ...]) -> float:
 def rate_bytes_per_s(row: AttemptRow) -> int:
     """Return the lowest limit that applies to the attempt, including its network's; 0 for none."""
     on_network = 0 if row.network is None else dict(row.rates).get(row.network, 0)
-    return options.lowest_limit(row.travel.rate_bytes_per_s, on_network)
+    return options.lowest_limit(row.transfer_options.rate_bytes_per_s, on_network)
 
 
 def failure_hresult(row: AttemptRow) -> int | None:
@@ -154,7 +154,7 @@ def attempt_record(row: AttemptRow) -> AttemptRecord:
         "waited_s": row.waited_s,
         "policy": row.policy,
         "verify": row.verify.value,
-        "travel": _options_data(row),
+        "transfer_options": _options_data(row),
         "priority": None if row.priority is None else row.priority.value,
         "queued_s": row.queued_s,
         "decision": row.decision.value,
@@ -202,16 +202,16 @@ def _round_data(row: AttemptRow, record: RoundRecord) -> Round:
         "wire_bytes": record.wire_bytes,
         "seconds": record.seconds,
         "dirty_pages_at_end": record.dirty_pages_at_end,
-        "packed_pages": record.packed_pages,
+        "compressed_pages": record.compressed_pages,
         "delta_pages": record.delta_pages,
-        "kept_pages": record.kept_pages,
-        "left_pages": record.left_pages,
+        "cached_pages": record.cached_pages,
+        "deferred_pages": record.deferred_pages,
         "cpu_s": record.cpu_s,
         "throttle": record.throttle,
         "resumed": record.resumed,
-        "stood_s": record.stood_s,
+        "stalled_s": record.stalled_s,
         "resumed_over": record.resumed_over,
-        "awaited_pages": record.awaited_pages,
+        "faulted_pages": record.faulted_pages,
         "median_wait_s": record.median_wait_s,
         "p99_wait_s": record.p99_wait_s,
         "nic_bytes": record.nic_bytes,
@@ -224,17 +224,17 @@ def _round_data(row: AttemptRow, record: RoundRecord) -> Round:
     }
 
 
-def _options_data(row: AttemptRow) -> Travel:
+def _options_data(row: AttemptRow) -> TransferOptions:
     return {
-        "streams": row.travel.streams,
-        "compress": row.travel.compress.value,
-        "level": row.travel.level,
-        "delta_bytes": row.travel.delta_bytes,
-        "kept": row.travel.kept,
-        "checked": row.travel.checked,
-        "stripe": row.travel.stripe,
-        "marking": row.travel.marking.value,
+        "streams": row.transfer_options.streams,
+        "compress": row.transfer_options.compress.value,
+        "level": row.transfer_options.level,
+        "delta_bytes": row.transfer_options.delta_bytes,
+        "reuse": row.transfer_options.reuse,
+        "checked": row.transfer_options.checked,
+        "stripe": row.transfer_options.stripe,
+        "clear_dirty": row.transfer_options.clear_dirty.value,
         "rate_bytes_per_s": rate_bytes_per_s(row),
-        "downtime_s": row.travel.downtime_s,
-        "encrypted": row.travel.encrypted,
+        "downtime_s": row.transfer_options.downtime_s,
+        "encrypted": row.transfer_options.encrypted,
     }

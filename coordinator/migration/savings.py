@@ -43,7 +43,7 @@ def estimate_savings(
     rows = [
         row
         for row in usable_attempts(state.cache.attempts.of_vm(vm.name))
-        if row.travel.level == migration_options.level
+        if row.transfer_options.level == migration_options.level
     ]
     similar = [row for row in rows if _has_similar_compression(row, migration_options)][
         :HISTORY_LENGTH
@@ -68,14 +68,14 @@ def has_image(
     """Return whether the target has reported a cached image of this VM's memory."""
     agent = state.agents.by_node(target)
     return (
-        migration_options.kept
+        migration_options.reuse
         and agent is not None
         and agent.cached_images.get(vm.name) == vm.spec.memory_bytes
     )
 
 
 def _has_similar_compression(row: AttemptRow, migration_options: MigrationOptions) -> bool:
-    if row.travel.compress is not migration_options.compress:
+    if row.transfer_options.compress is not migration_options.compress:
         return False
     if migration_options.compress is not Compress.AUTO:
         return True
@@ -105,11 +105,13 @@ def _nonzero_pages(record: RoundRecord) -> int:
 
 
 def _cached_shares(rows: Sequence[AttemptRow]) -> list[float]:
-    firsts = [row.rounds[0] for row in rows if row.travel.kept]
+    firsts = [row.rounds[0] for row in rows if row.transfer_options.reuse]
     usable = [
-        first for first in firsts if first.kept_pages and _nonzero_pages(first) >= MIN_SAMPLE_PAGES
+        first
+        for first in firsts
+        if first.cached_pages and _nonzero_pages(first) >= MIN_SAMPLE_PAGES
     ]
-    return [first.kept_pages / _nonzero_pages(first) for first in usable[:HISTORY_LENGTH]]
+    return [first.cached_pages / _nonzero_pages(first) for first in usable[:HISTORY_LENGTH]]
 
 
 def _compression_ratios(rows: Sequence[AttemptRow]) -> list[float]:
@@ -121,7 +123,7 @@ def _compression_ratio(row: AttemptRow) -> float | None:
     few.
     """
     first = row.rounds[0]
-    pages = _nonzero_pages(first) - first.kept_pages
+    pages = _nonzero_pages(first) - first.cached_pages
     return first.wire_bytes / (pages * PAGE_BYTES) if pages >= MIN_SAMPLE_PAGES else None
 
 
@@ -133,7 +135,7 @@ def _delta_shares(rows: Sequence[AttemptRow]) -> list[float]:
     for row in rows:
         later = [record for record in row.rounds[1:] if not record.throttle]
         pages, packed = sum(map(_nonzero_pages, later)), _compression_ratio(row) or 1.0
-        if row.travel.delta_bytes and pages >= MIN_SAMPLE_PAGES:
+        if row.transfer_options.delta_bytes and pages >= MIN_SAMPLE_PAGES:
             wire_bytes = sum(record.wire_bytes for record in later)
             shares.append(wire_bytes / (pages * PAGE_BYTES * packed))
     return shares

@@ -7,7 +7,7 @@ from coordinator.migration.migrate_request import MigrateVm
 from coordinator.requests import Declined
 from coordinator.txn.state import CoreState
 from protocol.error_codes import ErrorCode
-from protocol.migration_options import Compress, Marking, MigrationOptions
+from protocol.migration_options import Compress, DirtyClearing, MigrationOptions
 from protocol.names import LinuxTracking
 
 _PURE_POST_COPY = re.compile(r"post-copy:,*rounds=\s*[+-]?0+\s*,*", re.IGNORECASE)
@@ -26,7 +26,7 @@ def _check_pure_post_copy(policy: str, options: MigrationOptions) -> Declined | 
             f"The policy {policy} cannot {wish}, because post-copy sends whole pages over one "
             f"connection: {remedy}, or copy at least 1 round first."
         )
-        return Declined(ErrorCode.BAD_TRAVEL, message, is_lab_limit=True)
+        return Declined(ErrorCode.BAD_TRANSFER_OPTIONS, message, is_lab_limit=True)
     return None
 
 
@@ -36,22 +36,23 @@ def _options_of_rounds(options: MigrationOptions) -> Iterator[tuple[str, str]]:
         yield "compress with zstd", "set compress to off"
     if options.streams > 1:
         yield f"use {options.streams} streams", "set streams to 1"
-    if options.kept:
+    if options.reuse:
         yield "reuse cached pages", "turn reuse off"
 
 
 def _check_marking(state: CoreState, request: MigrateVm) -> Declined | None:
     """A tracker that compares pages with a copy takes that copy as it sends each page."""
-    marking = Marking(dict(request.options).get("marking", Marking.SENT))
+    clear_dirty = DirtyClearing(dict(request.options).get("clear_dirty", DirtyClearing.SENT))
     vm = state.cache.vms.get(request.vm)
-    if marking is Marking.SENT or vm is None or vm.spec.guest is None:
+    if clear_dirty is DirtyClearing.SENT or vm is None or vm.spec.guest is None:
         return None
     source = state.agents.by_node(vm.owner)
     if source is None or source.linux_tracking is not LinuxTracking.COMPARISON:
         return None
     message = (
-        f"Node {vm.owner} cannot clear the dirty bits of {vm.name} by {marking.value!r}, because "
-        "it compares a Linux guest's pages with a copy: choose 'sent', omit the option, or see "
+        f"Node {vm.owner} cannot clear the dirty bits of {vm.name} by {clear_dirty.value!r}, "
+        "because it compares a Linux guest's pages with a copy: choose 'sent', omit the option, "
+        "or see "
         "hvlab doctor for the kernel's dirty tracking."
     )
-    return Declined(ErrorCode.BAD_TRAVEL, message, is_lab_limit=True)
+    return Declined(ErrorCode.BAD_TRANSFER_OPTIONS, message, is_lab_limit=True)

@@ -41,13 +41,13 @@ def begin(
         return refusal
     if place is not None and options.encrypted:
         message = "Files are copied to local storage unencrypted: migrate without encryption."
-        return Declined(ErrorCode.BAD_TRAVEL, message, is_lab_limit=True)
+        return Declined(ErrorCode.BAD_TRANSFER_OPTIONS, message, is_lab_limit=True)
     if place is not None and dict(body.options).get("rate_bytes_per_s"):
         message = (
             "A rate cannot be applied to files that are copied to local storage: omit it. To limit "
             "only the memory, set the cluster property MigrationRate."
         )
-        return Declined(ErrorCode.BAD_TRAVEL, message, is_lab_limit=True)
+        return Declined(ErrorCode.BAD_TRANSFER_OPTIONS, message, is_lab_limit=True)
     moving = moves.check_shared_nothing(state, vm.name) or moves.begin(
         state, vm, body.storage, target, body.disk_paths
     )

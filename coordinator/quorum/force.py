@@ -64,7 +64,7 @@ def check_force(state: CoreState, body: ForceQuorum) -> Declined | None:
             f"({', '.join(others) or 'none'}) is off or stopped and stays so until it rejoins, "
             "then pass --confirm."
         )
-        return Declined(ErrorCode.OATH_MISSING, message)
+        return Declined(ErrorCode.CONFIRMATION_MISSING, message)
     return check_connected(body, {agent.node for agent in state.agents})
 
 

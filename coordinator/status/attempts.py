@@ -16,7 +16,7 @@ Active = Mapping[AttemptId, ActiveAttempt]
 
 MIGRATION_STATES: Mapping[type[machine.State], str] = {
     machine.Reserving: "Reserving",
-    machine.Transferring: "Travelling",
+    machine.Transferring: "Transferring",
     machine.Deciding: "Deciding",
     machine.Settled: "Settled",
     machine.Reconciling: "Reconciling",

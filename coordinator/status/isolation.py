@@ -31,7 +31,7 @@ def _waits_for(state: CoreState, node: NodeName) -> list[dict[str, Any]]:
             f"{_who_waits(vms)} for the isolated node {node} before failing over: {left_s} s left "
             f"of the resiliency period of {period_s} s."
         )
-        waits.append({"node": node, "vm_count": len(vms), "left_s": left_s, "sentence": sentence})
+        waits.append({"node": node, "vm_count": len(vms), "left_s": left_s, "message": sentence})
     return waits
 
 

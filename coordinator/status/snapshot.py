@@ -359,7 +359,7 @@ def _view(state: CoreState) -> Data | None:
         return None
     return {
         "number": row.view.number,
-        "holds": row.is_committed,
+        "committed": row.is_committed,
         "held": None if row.held is None else row.held.number,
         "members": [member.node for member in row.view.members],
         "acknowledged": sorted(acked_by(state, row.view)),
@@ -378,7 +378,7 @@ def validations_data(state: CoreState, leads: bool) -> tuple[Data, ...]:
         if running is not None and running["validation"] == number:
             validations.append(running)
         elif leads and row.data["state"] == RUNNING:
-            validations.append({**row.data, "state": CANCELED, "sentence": VALIDATION_ABANDONED})
+            validations.append({**row.data, "state": CANCELED, "message": VALIDATION_ABANDONED})
         else:
             validations.append(row.data)
     return tuple(validations)

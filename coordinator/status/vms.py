@@ -123,7 +123,7 @@ def vm_data(
         "busy_processors": load.busy_processors(state, row) if is_known else None,
         "sent_bytes_per_s": load.sent_bytes_per_s(state, row) if is_known else None,
         "disk_io": disk_io.of_vm(state, row),
-        "holds": [hold.name for hold in now.holds if hold.name],
+        "pause_reasons": [hold.name for hold in now.holds if hold.name],
         "storage_move": storage_move(state, row),
         "transfer": transfer(state, row),
     }

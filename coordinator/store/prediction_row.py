@@ -18,10 +18,10 @@ class Prediction(Record):
     """The forecast for the attempt's policy, with the inputs that it was based on."""
 
     forecast: Forecast
-    way: PathEstimate
+    path: PathEstimate
     windows: tuple[Window, ...]
     zero_share: float
-    packed_share: float
+    compressed_share: float
 
     @classmethod
     def from_report(cls, forecast_data: WritesForecast, path: PathEstimate) -> "Prediction | None":
@@ -33,5 +33,5 @@ class Prediction(Record):
             path,
             forecast_data.windows,
             forecast_data.zero_share,
-            forecast_data.packed_share,
+            forecast_data.compressed_share,
         )

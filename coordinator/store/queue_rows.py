@@ -22,7 +22,7 @@ class QueuedRow(Record):
     target: NodeName | None
     policy: str
     verify: Verify
-    travel: MigrationOptions
+    transfer_options: MigrationOptions
     priority: Priority
     asked_at: float
     asked_clock_step_s: float = 0.0

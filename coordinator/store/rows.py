@@ -579,7 +579,7 @@ class AttemptRow(Record):
     waited_s: Always[float] = 0.0
     """How long the guest kept running after pre-copy because no coordinator was reachable."""
 
-    travel: Always[MigrationOptions] = DEFAULT_MIGRATION_OPTIONS
+    transfer_options: Always[MigrationOptions] = DEFAULT_MIGRATION_OPTIONS
     rates: Always[tuple[tuple[NetworkName, int], ...]] = ()
     """Per-network rate limits in bytes per second, as of the start of the attempt."""
 

@@ -9,9 +9,10 @@ from coordinator.store.interface import Row, Value
 from coordinator.store.rows import ATTEMPTS, COUNTER, EVENTS, VIEW
 from protocol.errors import StoreError
 from protocol.failure_causes import NO_MIGRATION_NETWORK, fallback_of_released_reason
+from protocol.renamed_fields import MIGRATION_FIELDS, with_current_names
 
-STORE_VERSION = 2
-"""Releases up to 0.9.0 wrote version 1."""
+STORE_VERSION = 3
+"""Releases up to 0.9.0 wrote version 1, and 0.10.0 version 2."""
 
 VERSION_KEY = "version"
 """The row with the version in etcd. A SQLite file has it in its header."""
@@ -109,8 +110,24 @@ def _without_configuration_epoch(group: Value) -> Value:
     return {name: item for name, item in group.items() if name != "configuration_online_at"}
 
 
+def _upgrade_attempt(attempt: Value) -> Value:
+    return _with_failure_codes(_with_migration_names(attempt))
+
+
+def _with_migration_names(row: Value) -> Value:
+    upgraded: Value = with_current_names(row, MIGRATION_FIELDS)
+    return upgraded
+
+
+def _with_message(validation: Value) -> Value:
+    upgraded: Value = with_current_names(validation, {"sentence": "message"})
+    return upgraded
+
+
 _UPGRADES = {
-    ATTEMPTS: _with_failure_codes,
+    ATTEMPTS: _upgrade_attempt,
+    "queued/": _with_migration_names,
+    "validation/": _with_message,
     COUNTER: _with_current_backlog,
     EVENTS: _with_current_id,
     "group/": _without_configuration_epoch,

@@ -51,7 +51,7 @@ time { opacity: .7 }
 <tr><th>Nodes</th><td>{{ row.nodes | join(", ") }}</td></tr>
 <tr><th>Started</th><td>{{ row.begun_at | moment }}</td></tr>
 <tr><th>Completed</th><td>{{ row.ended_at | moment }}</td></tr>
-<tr><th>Result</th><td><strong>{{ row.result }}</strong><br>{{ row.sentence }}</td></tr>
+<tr><th>Result</th><td><strong>{{ row.result }}</strong><br>{{ row.message }}</td></tr>
 {%- for line in row.get("not_checked", ()) %}
 <tr><th>Not checked</th><td>{{ line }}</td></tr>
 {%- endfor %}

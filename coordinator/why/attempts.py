@@ -68,7 +68,7 @@ def explain_forecast(record: Attempt) -> Answer | None:
     explained = record["explained"]
     if explained is None or explained["within_bounds"]:
         return None
-    return Answer("forecast", explained["sentence"], ())
+    return Answer("forecast", explained["message"], ())
 
 
 def explain_outcome(record: Attempt, log: Sequence[Record]) -> Answer | None:

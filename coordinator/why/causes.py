@@ -33,7 +33,7 @@ class Cause:
     """
 
     code: str
-    sentence: str
+    message: str
     seconds: float | None = None
     evidence: tuple[Evidence, ...] = ()
     share: float | None = None
@@ -47,7 +47,7 @@ class Answer:
     """
 
     about: str
-    sentence: str
+    message: str
     causes: tuple[Cause, ...]
     seconds: float | None = None
     unrecorded: tuple[str, ...] = ()

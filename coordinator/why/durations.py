@@ -102,9 +102,9 @@ def _precopy_causes(
     if broken := [round_ for round_ in live if round_.resumed]:
         breaks = plural(sum(round_.resumed for round_ in broken), "time")
         message = f"The connection broke {breaks}, and the transfer stalled until it was restored."
-        yield Cause("broken", message, sum(round_.stood_s for round_ in broken))
+        yield Cause("broken", message, sum(round_.stalled_s for round_ in broken))
     if (stopped_s := record["steps"].get(Step.STOP_DECISION.value)) is not None:
-        sent_s = sum(round_.seconds + round_.stood_s for round_ in live)
+        sent_s = sum(round_.seconds + round_.stalled_s for round_ in live)
         ack_wait_s = stopped_s - record["steps"].get(Step.FIRST_ROUND.value, 0.0) - sent_s
         resent = ", and interrupted data was re-sent" if broken else ""
         message = f"After each round the target received the data still in flight{resent}."
@@ -126,7 +126,8 @@ def _first_round_cause(
 ) -> Cause:
     bottleneck = ""
     if is_rate_limited(record, first):
-        bottleneck = f", capped by the limit of {format_rate(record['travel']['rate_bytes_per_s'])}"
+        limit = format_rate(record["transfer_options"]["rate_bytes_per_s"])
+        bottleneck = f", capped by the limit of {limit}"
     elif not expected_rate and is_cpu_bound(record, first):
         bottleneck = ", limited by the CPU of the sender threads"
     memory = format_size(first[0].pages * PAGE_BYTES)
@@ -236,7 +237,7 @@ def _switchover_causes(record: Attempt, rounds: Rounds, log: Sequence[Record]) -
         yield Cause("blackout", f"The guest was paused, then resumed on {target}.", blackout_s)
     pulled_s = 0.0
     if (fetch := rounds.postcopy_round) is not None:
-        pulled_s = fetch.seconds + fetch.stood_s
+        pulled_s = fetch.seconds + fetch.stalled_s
         yield from _postcopy_causes(record, fetch)
     elif is_fetching(record) and record["live"] is not None:
         fetching_s = record["live"]["seconds"] - record["steps"][Step.PULL.value]
@@ -256,19 +257,19 @@ def _postcopy_causes(record: Attempt, fetch: RoundRecord) -> Iterator[Cause]:
     if record["memory_lost"]:
         message = f"Post-copy fetched {fetched}, and then waited in vain for the rest."
     yield Cause("pull", message, fetch.seconds, _page_wait_evidence(fetch))
-    if fetch.stood_s:
+    if fetch.stalled_s:
         message = "The post-copy connection was broken or silent, and no page arrived meanwhile."
-        yield Cause("pull-broken", message, fetch.stood_s)
+        yield Cause("pull-broken", message, fetch.stalled_s)
 
 
 def _page_wait_evidence(postcopy_round: RoundRecord) -> tuple[Evidence, ...]:
-    if not postcopy_round.awaited_pages:
+    if not postcopy_round.faulted_pages:
         return ()
     within = f"the median wait was {format_duration(postcopy_round.median_wait_s)}"
     if postcopy_round.guest_wait_s:
         within += f", and the total {format_duration(postcopy_round.guest_wait_s)}"
     return (
-        Evidence(f"The guest waited for {plural(postcopy_round.awaited_pages, 'page')}; {within}."),
+        Evidence(f"The guest waited for {plural(postcopy_round.faulted_pages, 'page')}; {within}."),
     )
 
 
@@ -278,7 +279,7 @@ def _unfinished_cause(record: Attempt, rounds: Rounds, decided_s: float) -> Caus
     subject = (
         f"Round {live[-1].round + 1}" if live else Step(list(steps)[-1]).description.capitalize()
     )
-    copied_s = sum(round_.seconds + round_.stood_s for round_ in live) + record["waited_s"]
+    copied_s = sum(round_.seconds + round_.stalled_s for round_ in live) + record["waited_s"]
     last_s = max(*steps.values(), steps.get(Step.FIRST_ROUND.value, 0.0) + copied_s)
     rest_s = decided_s - last_s
     return Cause(

@@ -91,7 +91,7 @@ def explain_state(vm: Vm, node: Node | None, log: Sequence[Record]) -> Answer | 
     Return None if it appears to be running.
     """
     is_connected = node is None or node["connected"]
-    is_paused = bool(vm["holds"]) or vm["power_state"] == "PausedCritical"
+    is_paused = bool(vm["pause_reasons"]) or vm["power_state"] == "PausedCritical"
     if vm["state"] == "Online" and is_connected and not is_paused:
         return None
     newest = tuple(map(to_evidence, log[-1:]))
@@ -110,8 +110,8 @@ def explain_state(vm: Vm, node: Node | None, log: Sequence[Record]) -> Answer | 
             "start elsewhere yet."
         )
         cause = Cause("silent", message)
-    elif vm["holds"]:
-        held = ", ".join(vm["holds"]).lower()
+    elif vm["pause_reasons"]:
+        held = ", ".join(vm["pause_reasons"]).lower()
         cause = Cause("held", f"Its guest is paused for: {held}.")
     else:
         cause = Cause("under-way", "A state change is in progress.", evidence=newest)

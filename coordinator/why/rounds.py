@@ -96,7 +96,7 @@ def _measures_throughput(round_: RoundRecord) -> bool:
     """Return whether the round measures throughput, which it does not if most pages were
     skipped.
     """
-    skipped = round_.zero_pages + round_.kept_pages + round_.delta_pages
+    skipped = round_.zero_pages + round_.cached_pages + round_.delta_pages
     return round_.wire_bytes >= MIN_SAMPLE_BYTES and 2 * skipped < round_.pages
 
 
@@ -116,12 +116,12 @@ def other_traffic_share(rounds: Sequence[RoundRecord]) -> float | None:
 
 
 def is_rate_limited(record: Attempt, rounds: Sequence[RoundRecord]) -> bool:
-    limit: int = record["travel"]["rate_bytes_per_s"]
+    limit: int = record["transfer_options"]["rate_bytes_per_s"]
     return limit > 0 and wire_rate(rounds) >= RATE_LIMITED_SHARE * limit
 
 
 def is_cpu_bound(record: Attempt, rounds: Sequence[RoundRecord]) -> bool:
     """Return whether the sender threads were CPU-bound."""
-    streams: int = record["travel"]["streams"]
+    streams: int = record["transfer_options"]["streams"]
     seconds = sum(round_.seconds for round_ in rounds) * streams
     return sum(round_.cpu_s for round_ in rounds) > CPU_BOUND_SHARE * seconds > 0

@@ -50,8 +50,8 @@ class Check:
             raise Violated("\n".join([*verdict["violations"], *overdue]))
         for text in overdue:
             warn(OVERDUE, text)
-        if verdict["doubt"] and needs_evidence:
-            raise Inconclusive(f"the checker {verdict['doubt']}", "inconclusive")
+        if verdict["inconclusive_reason"] and needs_evidence:
+            raise Inconclusive(f"the checker {verdict['inconclusive_reason']}", "inconclusive")
 
     def stop(self) -> tuple[Sequence[str], Sequence[str]]:
         """End the check without raising. Return the violations and the missed time bounds."""

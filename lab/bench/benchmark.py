@@ -90,7 +90,7 @@ def not_measured(goal: str, reason: str = "") -> Evidence:
 
 def outcome(*evidence: Evidence) -> bool | None:
     """Return whether a goal was met, or None if it was not checked."""
-    return {Verdict.KEPT: True, Verdict.BROKEN: False}.get(overall_verdict(evidence))
+    return {Verdict.HOLDS: True, Verdict.VIOLATED: False}.get(overall_verdict(evidence))
 
 
 def verdict_text(evidence: Evidence, met: str = "held", missed: str = "missed") -> str:

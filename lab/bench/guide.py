@@ -84,7 +84,7 @@ def as_result(studies: Sequence[Study]) -> PartResult:
     verdicts = {study.claim.title: study.finding for study in studies} | {THEORY: theory}
     data = {
         "claims": [
-            {"claim": title, "held": finding.holds, "sentence": finding.sentence}
+            {"claim": title, "held": finding.holds, "message": finding.message}
             for title, finding in verdicts.items()
         ],
         "experiments": {
@@ -92,9 +92,9 @@ def as_result(studies: Sequence[Study]) -> PartResult:
             for study in studies
         },
     }
-    rows = [(title, finding.verdict, finding.sentence) for title, finding in verdicts.items()]
+    rows = [(title, finding.verdict, finding.message) for title, finding in verdicts.items()]
     table = Table("The guide's claims", ("claim", "verdict", "measured"), rows, INTERVALS)
-    last = Section(THEORY, theory.sentence, tone=TONES[theory.verdict])
+    last = Section(THEORY, theory.message, tone=TONES[theory.verdict])
     return PartResult(
         data,
         [table],
@@ -114,7 +114,7 @@ def _section(study: Study) -> Section:
         pictures.append((chart, f"{experiment.about} {caption} {INTERVALS} Its file: {command}"))
     return Section(
         study.claim.title,
-        finding.sentence,
+        finding.message,
         pictures=pictures,
         remarks=[*study.failures, *findings.departures(study.runs), *findings.warnings(study.runs)],
         tone=TONES[finding.verdict],

@@ -22,7 +22,7 @@ class Claim:
     pairs: Sequence[tuple[str, str]]
     """Each has the slower case and the faster one."""
 
-    sentence: str
+    message: str
     """For each pair, `ratio` has that of the copy times, and `arrived` the competing traffic."""
 
     needs_unlimited_link: bool = False
@@ -78,17 +78,17 @@ class Finding:
     """`agrees` is None if the runs cannot tell. `runs` counts those that were compared."""
 
     agrees: bool | None
-    sentence: str
+    message: str
     runs: int = 0
 
     def evidence(self, claim: str) -> Evidence:
         if self.agrees is None:
-            return not_measured(claim, self.sentence)
+            return not_measured(claim, self.message)
         return goal_evidence(claim, self.runs, "runs", is_met=self.agrees)
 
     @property
     def holds(self) -> bool | None:
-        return outcome(self.evidence(self.sentence))
+        return outcome(self.evidence(self.message))
 
     @property
     def verdict(self) -> str:
@@ -109,7 +109,7 @@ def judge(claim: Claim, runs: Sequence[Run]) -> Finding:
         ratios.append(ratio)
         if shares := values(slower_runs, "competing_share"):
             arrived.append(RESULTS["competing_share"].median_text(shares))
-    sentence = claim.sentence.format(ratio=ratios, arrived=arrived)
+    sentence = claim.message.format(ratio=ratios, arrived=arrived)
     if any(ratio.interval is None for ratio in ratios):
         return Finding(None, f"{sentence} A verdict needs {REPEATS_MIN} repeats.")
     pairs = [(of_case(runs, slower), of_case(runs, faster)) for slower, faster in claim.pairs]

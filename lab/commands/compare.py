@@ -61,7 +61,7 @@ def compare(
         lines = [f"Difference in {difference}" for difference in compared.differences]
         if compared.not_compared:
             lines.append(f"Not compared: {'; '.join(compared.not_compared)}")
-        for line in (*lines, compared.sentence):
+        for line in (*lines, compared.message):
             out.out(escape_controls(line))
     if compared.verdict is comparison.Verdict.REGRESSION:
         raise typer.Exit(EXIT_FAILED)

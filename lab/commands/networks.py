@@ -56,7 +56,7 @@ def probe(
             f"[{len(rows)}/{len(chosen)}] {sender} to {receiver} on {on}: {rate} Mbit/s, {verdict}"
         )
     if as_json:
-        print_json({"lab": record.name, "ways": [row.as_data() for row in rows]})
+        print_json({"lab": record.name, "paths": [row.as_data() for row in rows]})
     elif rows:
         _show(rows)
     else:

@@ -72,15 +72,15 @@ def safety_verdict(lines: Sequence[Line]) -> Data:
     statuses = record.lines_of(Status)
     was_online = any("Online" in line.vms.values() for line in statuses)
     has_run = any(line.does == "runs" for line in record.lines_of(Guest))
-    doubt = result.inconclusive_reason if has_run or (was_online and not record.copies) else ""
-    if doubt and not record.copies:
-        doubt += ". An idle guest has no process to watch: give a VM another workload"
+    reason = result.inconclusive_reason if has_run or (was_online and not record.copies) else ""
+    if reason and not record.copies:
+        reason += ". An idle guest has no process to watch: give a VM another workload"
     unexpected = list(unchecked_parts(result, with_expected=False))
     expected = [text for text in unchecked_parts(result) if text not in unexpected]
     return {
         "violations": [_describe(each) for each in violated if each.invariant.fails_tests],
         "overdue": [_describe(each) for each in violated if not each.invariant.fails_tests],
-        "doubt": doubt,
+        "inconclusive_reason": reason,
         "unchecked": unexpected,
         "expected": expected,
         "outages": [text for text in expected if DOWN_AT_THE_END in text],

@@ -223,7 +223,7 @@ def _drawn_cuts(fault: ListedFault) -> tuple[Cut, ...]:
 
 
 def _link_change(cut: Cut) -> LinkChange:
-    is_whole_link = cut.way == "both" and not (cut.peer or cut.kind or cut.port)
+    is_whole_link = cut.direction == "both" and not (cut.peer or cut.kind or cut.port)
     rate = cut.rate_bytes_per_s if is_whole_link else 0
     return LinkChange(cut.host, cut.network, _effect(cut), rate_bytes_per_s=rate)
 
@@ -293,7 +293,7 @@ def _effect(cut: Cut) -> str:
     else:
         effect = "cut" if cut.share >= 1 else f"loses {cut.share * 100:g} % of packets"
     scope = (
-        {"both": "", "out": "outbound", "in": "inbound"}[cut.way],
+        {"both": "", "out": "outbound", "in": "inbound"}[cut.direction],
         cut.peer and f"with {cut.peer}",
         cut.kind and f"class {cut.kind}",
         f"port {cut.port}" if cut.port else "",

@@ -16,6 +16,7 @@ from lab.faults.effects import (
 )
 from lab.net.fabric.cuts import Cut, VmCut
 from lab.process.procfs import Process
+from protocol.renamed_fields import with_current_names
 
 HISTORY_MAX = 200
 EFFECT_TYPES: Mapping[str, type[Effect]] = {kind.__name__: kind for kind in get_args(Effect)}
@@ -181,7 +182,8 @@ class Listing:
     def load(cls, data: Mapping[str, Any]) -> "Listing":
         faults = []
         for row in data["faults"]:
-            effects = [EFFECT_TYPES[kind](**fields) for kind, fields in row["effects"]]
+            stored = with_current_names(row["effects"], {"way": "direction"})
+            effects = [EFFECT_TYPES[kind](**fields) for kind, fields in stored]
             holder = row["holder"] and Process(**row["holder"])
             faults.append(ListedFault(**{**row, "effects": effects, "holder": holder}))
         return cls(faults, data["last_id"], data["history"], dict(data.get("missed", ())))

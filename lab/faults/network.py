@@ -79,7 +79,7 @@ class LinkFault(Fault):
                 host,
                 network=self.network,
                 peer=peer,
-                way=self.direction,
+                direction=self.direction,
                 kind=self.traffic_class,
                 port=self.port,
                 share=self.fraction,
@@ -105,7 +105,7 @@ class LinkFault(Fault):
             peer=self.vms[peer].address if peer else "",
             peer_identity=self.vms[peer].identity if peer else "",
             peer_vm=peer,
-            way=network_faults.parse_direction(self.direction),
+            direction=network_faults.parse_direction(self.direction),
             port=self.port or 0,
             share=self.fraction,
         )

@@ -56,7 +56,7 @@ def _read_relay(record: LabRecord, network: str) -> Iterator[tuple[str, ClassTra
         yield name, ClassTraffic()
     for row in request_relay(record, {"do": "counters"})["wires"]:
         if row["network"] == network:
-            sent_bytes = row["delivered_bytes"] if row["way"] == "out" else 0
+            sent_bytes = row["delivered_bytes"] if row["direction"] == "out" else 0
             yield row["kind"], ClassTraffic(sent_bytes, row["dropped"])
 
 

@@ -3,7 +3,7 @@
 from typing import Annotated, Literal, TypedDict
 
 from protocol.api.fields import Default
-from protocol.migration_options import Compress, Marking
+from protocol.migration_options import Compress, DirtyClearing
 from protocol.names import NetworkName, Outcome, Priority, Verify
 
 COPY = "the part of the total time that the rounds and the switchover take"
@@ -25,8 +25,8 @@ class Savings(TypedDict):
     data.
     """
 
-    kept_share: Annotated[Spread, "fraction of the first round's pages cached on the target"]
-    packed_share: Annotated[Spread | None, "compressed size of the other pages, as a fraction"]
+    cached_share: Annotated[Spread, "fraction of the first round's pages cached on the target"]
+    compressed_share: Annotated[Spread | None, "compressed size of the other pages, as a fraction"]
     delta_share: Annotated[Spread, "fraction of that size sent in later rounds"]
 
 
@@ -59,9 +59,9 @@ class Explained(TypedDict):
     setup_s: Annotated[float, f"as measured, {SETUP}"]
     goodput_ratio: float
     dirtying_ratio: float
-    travelled_ratio: Annotated[float, "for the bytes sent in the first round"]
+    first_round_ratio: Annotated[float, "for the bytes sent in the first round"]
     cpu_share: float
-    sentence: str
+    message: str
 
 
 RoundPhase = Literal["pre-copy", "cut-short", "paused", "post-copy"]
@@ -81,16 +81,18 @@ class Round(TypedDict):
     wire_bytes: int
     seconds: float
     dirty_pages_at_end: int
-    packed_pages: Annotated[int, "pages sent compressed"]
+    compressed_pages: Annotated[int, "pages sent compressed"]
     delta_pages: Annotated[int, "pages sent as deltas"]
-    kept_pages: Annotated[int, "pages skipped because the target had them cached"]
-    left_pages: Annotated[int, "pages deferred to the next round because they were dirtied again"]
+    cached_pages: Annotated[int, "pages skipped because the target had them cached"]
+    deferred_pages: Annotated[
+        int, "pages deferred to the next round because they were dirtied again"
+    ]
     cpu_s: Annotated[float, "CPU time of the sender threads"]
     throttle: Annotated[float, "fraction of CPU time taken from the guest"]
     resumed: Annotated[int, "number of reconnects"]
-    stood_s: Annotated[float, "time stalled while reconnecting; not included in `seconds`"]
+    stalled_s: Annotated[float, "time stalled while reconnecting; not included in `seconds`"]
     resumed_over: Annotated[NetworkName | None, "the network of the last reconnect"]
-    awaited_pages: Annotated[int, "post-copy: pages that the guest had to wait for"]
+    faulted_pages: Annotated[int, "post-copy: pages that the guest had to wait for"]
     median_wait_s: Annotated[float, "post-copy: median wait for such a page"]
     p99_wait_s: Annotated[float, "post-copy: 99th percentile of that wait"]
     nic_bytes: Annotated[
@@ -112,17 +114,17 @@ class Round(TypedDict):
     ]
 
 
-class Travel(TypedDict):
+class TransferOptions(TypedDict):
     """The transfer options of a migration."""
 
     streams: int
     compress: Annotated[str, Compress]
     level: int
     delta_bytes: int
-    kept: bool
+    reuse: bool
     checked: bool
     stripe: Annotated[bool, "streams are spread over all reachable networks"]
-    marking: Annotated[str, Marking]
+    clear_dirty: Annotated[str, DirtyClearing]
     rate_bytes_per_s: Annotated[int, "the lowest applicable rate limit; 0 for none"]
     downtime_s: float
     encrypted: Annotated[bool, "all traffic between the two nodes is encrypted"]
@@ -135,7 +137,7 @@ class MissedDowntime(TypedDict):
     cause: Annotated[
         str, "round-trip, scan, or the longest part of the blackout, such as last-pages or commit"
     ]
-    sentence: str
+    message: str
 
 
 class MachineLimit(TypedDict):
@@ -217,7 +219,7 @@ class AttemptRecord(TypedDict):
     ]
     policy: str
     verify: Annotated[str, Verify]
-    travel: Travel
+    transfer_options: TransferOptions
     priority: Annotated[str | None, Priority, "queue priority; null if queueing was not requested"]
     queued_s: Annotated[float, "time spent in the queue"]
     decision: str
@@ -235,7 +237,7 @@ class AttemptRecord(TypedDict):
 class Attempt(AttemptRecord):
     state: Annotated[
         str,
-        "Queued, Open, Reserving, Travelling (copying memory), Deciding, Settled, Reconciling or "
+        "Queued, Open, Reserving, Transferring (copying memory), Deciding, Settled, Reconciling or "
         "Closed",
     ]
     live: Annotated[Live | None, "current progress; null once the attempt has ended"]

@@ -188,7 +188,7 @@ class Vm(StoredVm):
         "its guest's requests on this node; null if it is off or has no disk, or if not known",
     ]
     running: Annotated[bool | None, "its guest makes steps; null if not known"]
-    holds: list[str]
+    pause_reasons: list[str]
     ready: Annotated[bool | None, "the guest has booted, and a port listens; null if unknown"]
     listening: Annotated[list[str], "the keys of `ports` that have begun to listen since the boot"]
     guest_contact: Annotated[

@@ -36,19 +36,19 @@ class LabError(Exception):
 
     remedies: tuple[Remedy, ...] = ()
 
-    def __init__(self, sentence: str, code: str = "", remedies: tuple[Remedy, ...] = ()) -> None:
-        super().__init__(sentence)
+    def __init__(self, message: str, code: str = "", remedies: tuple[Remedy, ...] = ()) -> None:
+        super().__init__(message)
         self.remedies = remedies
         if code:
             self.code = code
 
     @property
-    def sentence(self) -> str:
+    def message(self) -> str:
         """The message without the commands of its remedies."""
         return super().__str__()
 
     def __str__(self) -> str:
-        return with_remedies(self.sentence, self.remedies, as_shell)
+        return with_remedies(self.message, self.remedies, as_shell)
 
 
 class CliError(LabError):
@@ -71,7 +71,7 @@ class UsageError(Refused):
     """Invalid arguments. The message names the argument and what was expected."""
 
     exit_code = EXIT_USAGE
-    code = "bad-words"
+    code = "usage-error"
 
 
 class RequestRefused(Refused):

@@ -20,14 +20,14 @@ class Spread:
 class Savings:
     """The expected reduction of non-zero page data, based on earlier migrations of the VM.
 
-    - `kept_share`: fraction of the first round's pages that the target has cached.
-    - `packed_share`: compressed size as a fraction of the original; None to measure a sample.
+    - `cached_share`: fraction of the first round's pages that the target has cached.
+    - `compressed_share`: compressed size as a fraction of the original; None to measure a sample.
     - `delta_share`: fraction of that which remains after delta encoding in later rounds.
     - `page_s`: minimum time per page, however little of it is sent.
     """
 
-    kept_share: Spread
-    packed_share: Spread | None
+    cached_share: Spread
+    compressed_share: Spread | None
     delta_share: Spread
     page_s: Spread
 
@@ -114,8 +114,8 @@ class Forecast:
 class WritesForecast(Header):
     """The samples and predictions, or the `reason` why sampling failed.
 
-    `zero_share` is the fraction of zero pages, and `packed_share` the compressed size of the others
-    as a fraction of the original. `cost_s` is the time that the node spent scanning.
+    `zero_share` is the fraction of zero pages, and `compressed_share` the compressed size of the
+    others as a fraction of the original. `cost_s` is the time that the node spent scanning.
     """
 
     request: int
@@ -123,7 +123,7 @@ class WritesForecast(Header):
     epoch: Epoch
     windows: tuple[Window, ...] = ()
     zero_share: float = 0.0
-    packed_share: float = 1.0
+    compressed_share: float = 1.0
     forecasts: tuple[Forecast, ...] = ()
     cost_s: float = 0.0
     reason: str = ""

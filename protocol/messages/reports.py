@@ -293,16 +293,16 @@ LONG_ROUND_TRIP_S = 0.005
 class RoundRecord:
     """Statistics of one migration round.
 
-    - `pages`: includes `zero_pages`, `packed_pages` (compressed), `delta_pages` (delta-encoded)
-      and `kept_pages` (cached on the target). Data that was sent twice counts twice.
+    - `pages`: includes `zero_pages`, `compressed_pages` (compressed), `delta_pages` (delta-encoded)
+      and `cached_pages` (cached on the target). Data that was sent twice counts twice.
     - `seconds`: from the first page until the target confirmed the last, less `overlap_s`.
     - `dirty_pages_at_end`: pages that the guest wrote during the round.
-    - `left_pages`: pages deferred to the next round because they were written again.
+    - `deferred_pages`: pages deferred to the next round because they were written again.
     - `cpu_s`: CPU time of the sender threads.
     - `throttle`: fraction of CPU time taken from the guest.
     - `resumed`: number of reconnects, the last of them over the network `resumed_over`.
-    - `stood_s`: time during which the transfer was stalled; not included in `seconds`.
-    - `awaited_pages`: in post-copy, pages that the guest faulted on, with `median_wait_s` and
+    - `stalled_s`: time during which the transfer was stalled; not included in `seconds`.
+    - `faulted_pages`: in post-copy, pages that the guest faulted on, with `median_wait_s` and
       `p99_wait_s`.
     - `nic_bytes`: all bytes sent through the NIC during the round; None if unknown.
     - `compared_pages`: if dirty pages are found by comparison, the pages that the round's scan
@@ -321,16 +321,16 @@ class RoundRecord:
     wire_bytes: int
     seconds: float
     dirty_pages_at_end: int
-    packed_pages: int = 0
+    compressed_pages: int = 0
     delta_pages: int = 0
-    kept_pages: int = 0
-    left_pages: int = 0
+    cached_pages: int = 0
+    deferred_pages: int = 0
     cpu_s: float = 0.0
     throttle: float = 0.0
     resumed: int = 0
-    stood_s: float = 0.0
+    stalled_s: float = 0.0
     resumed_over: NetworkName | None = None
-    awaited_pages: int = 0
+    faulted_pages: int = 0
     median_wait_s: float = 0.0
     p99_wait_s: float = 0.0
     nic_bytes: int | None = None

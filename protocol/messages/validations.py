@@ -65,23 +65,39 @@ class ProbePeers:
 
 
 class DiskTestOp(enum.Enum):
-    """A disk test operation, run under a validation-only key. The values are on the wire."""
+    """A disk test operation, run under a validation-only key."""
 
-    CLEAN = "remove what an earlier validation has left"
-    REGISTER = "register the key"
-    RESERVE = "reserve the disk for writing"
-    PREEMPT = "take the reservation from the victim"
-    REWRITE = "read some blocks and write the same again"
-    LEAVE = "give up reservation and key"
-    CLEAR = "remove all keys and the reservation"
+    CLEAN = "clean"
+    """Remove what an earlier validation has left."""
+
+    REGISTER = "register"
+    """Register the key."""
+
+    RESERVE = "reserve"
+    """Reserve the disk for writing."""
+
+    PREEMPT = "preempt"
+    """Take the reservation from the victim."""
+
+    REWRITE = "rewrite"
+    """Read some blocks and write the same again."""
+
+    LEAVE = "leave"
+    """Give up reservation and key."""
+
+    CLEAR = "clear"
+    """Remove all keys and the reservation."""
 
 
 class DiskTestOutcome(enum.Enum):
-    """The outcome of a disk test operation. The values are part of the wire format."""
+    """The outcome of a disk test operation."""
 
     DONE = "done"
-    CONFLICT = "refused, since a reservation or key is another's"
-    FAILED = "not possible"
+    CONFLICT = "conflict"
+    """Refused, since a reservation or key is another's."""
+
+    FAILED = "failed"
+    """Not possible."""
 
 
 @dataclass(frozen=True, slots=True)

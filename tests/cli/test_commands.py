@@ -74,7 +74,7 @@ def test_usage_error_with_json_is_on_stdout(api: FakeApi) -> None:
     result = call(api.url, "vm", "create", "a", "--json")
 
     assert result.code == EXIT_USAGE
-    assert result.data["error"]["code"] == "bad-words"
+    assert result.data["error"]["code"] == "usage-error"
 
 
 def test_api_validation_error_is_exit_code_2(api: FakeApi) -> None:

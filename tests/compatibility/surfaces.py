@@ -194,7 +194,7 @@ def event_ids():
 def migration_states():
     """The API reports a state by its class name; a renamed class needs the name as a literal."""
     yield from (kind.__name__ for kind in get_args(State))
-    names = "Queued Open Reserving Travelling Deciding Settled Reconciling Closed"
+    names = "Queued Open Reserving Transferring Deciding Settled Reconciling Closed"
     yield from _coordinator_literals()[0].intersection(names.split())
 
 
@@ -275,7 +275,7 @@ def simulated_faults():
         # In 0.1.0 the table of `sim --storage` had this label for the matrix's "orphans sleep".
         label = "kill frozen" if name == "kill-paused-node" else CATALOG[name].simulation_id
         yield f"sim --storage: {label}"
-    report = to_json([CellResult(cell, Verdict.KEPT, "", "", 0.0) for cell in CELLS])
+    report = to_json([CellResult(cell, Verdict.HOLDS, "", "", 0.0) for cell in CELLS])
     for cell in (*report["cells"], *report["cannot_be"]):
         duration = f", {cell['lasts_s']:g} s" if cell["lasts_s"] else ""
         yield f"sim --matrix: {cell['actor']}: {cell['fault']}{duration}"
@@ -352,7 +352,9 @@ def policies():
         yield from _members(vars(agent.policies)[name], name)
     # A policy reads these two through the fields of `Seen`.
     yield from (f"Seen.last.{field.name}" for field in dataclasses.fields(RoundRecord))
-    yield from (f"Seen.travel.{field.name}" for field in dataclasses.fields(MigrationOptions))
+    yield from (
+        f"Seen.transfer_options.{field.name}" for field in dataclasses.fields(MigrationOptions)
+    )
     yield f"default policy {agent.policies.DEFAULT_POLICY}"
     for name, kind in agent.policies.BUILT_IN.known.items():
         yield f"policy {name}"

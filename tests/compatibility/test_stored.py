@@ -43,6 +43,7 @@ from lab.verify.checker.finding import Verdict
 from lab.verify.checker.model.check import check_fields
 from lab.verify.checker.record import read_record, serialize_line
 from protocol.names import DEVICE_STATE_BYTES
+from protocol.renamed_fields import MIGRATION_FIELDS, with_current_names
 from protocol.traces.io.files import load_trace
 from protocol.vm_files import VhdPath, child_record_path, recorded_parent
 from protocol.windows.personalities import Personality
@@ -177,11 +178,12 @@ def test_rows_of_steps_power_offs_and_overlapping_rounds_are_read(release, relea
     check_rows(store, "renamed", set(VMS_RENAMED), {"disk", "vhd"})
 
 
-def test_rows_of_version_2_are_read(tmp_path):
-    backup = unpack_files(tmp_path, "backup.sqlite", release="6ce80739") / "backup.sqlite"
+@pytest.mark.parametrize(("commit", "version"), [("6ce80739", 2)])
+def test_rows_of_each_later_version_are_read(tmp_path, commit, version):
+    backup = unpack_files(tmp_path, "backup.sqlite", release=commit) / "backup.sqlite"
 
     with closing(sqlite3.connect(backup)) as connection:
-        assert connection.execute("PRAGMA user_version").fetchone() == (2,)
+        assert connection.execute("PRAGMA user_version").fetchone() == (version,)
     check_rows(backup, "upgraded", {"web"}, set())
 
 
@@ -195,6 +197,15 @@ def test_list_of_the_vms_to_resume_is_read_and_a_newer_one_is_refused(tmp_path):
     (folder / "resume.json").write_text(text.replace('"format": 1', '"format": 2'))
     with pytest.raises(LabError, match=r"version 2.*version 1"):
         read_kept(folder)
+
+
+def with_new_names(rows):
+    """Return the rows with the field names of store version 3, and their values unchanged."""
+    renamed = ("attempt/", "queued/", "validation/")
+    return {
+        key: with_current_names(row, MIGRATION_FIELDS) if key.startswith(renamed) else row
+        for key, row in rows.items()
+    }
 
 
 def check_rows(path, cluster, vms, kinds, common=COMMON_ROWS):
@@ -212,7 +223,7 @@ def check_rows(path, cluster, vms, kinds, common=COMMON_ROWS):
     content = {key: {k: v for k, v in row.items() if k != "by"} for key, row in parsed.items()}
     summary = Summary.read(rows.get(SUMMARY)).data()
     written = written_again(book) | {SUMMARY: summary}
-    assert_kept(set(leaves(content)) - {UNUSED_FIELD}, leaves(written))
+    assert_kept(set(leaves(with_new_names(content))) - {UNUSED_FIELD}, leaves(written))
 
 
 async def test_upgrade_of_each_store_and_backup_loses_nothing(files, tmp_path):
@@ -228,7 +239,7 @@ async def test_upgrade_of_each_store_and_backup_loses_nothing(files, tmp_path):
         for row in after.values():
             if "stored_id" in row:
                 row["id"] = row["stored_id"]
-        assert_kept(set(leaves(before)) - {UNUSED_FIELD}, leaves(after))
+        assert_kept(set(leaves(with_new_names(before))) - {UNUSED_FIELD}, leaves(after))
 
 
 def test_volumes_hold_the_files_that_were_exported(files):
@@ -422,9 +433,9 @@ def test_run_record_with_readings_is_read_whole_and_judged(tmp_path):
     now = [json.loads(serialize_line(line), parse_float=read_number) for line in record.lines]
     assert_kept(leaves(before), leaves(now))
     *compared, lacking = check_fields(record)
-    assert overall_verdict(compared) is Verdict.KEPT
+    assert overall_verdict(compared) is Verdict.HOLDS
     assert lacking.subject == "the disks, checkpoints and switches"
-    assert lacking.verdict is Verdict.NOT_JUDGED
+    assert lacking.verdict is Verdict.NOT_CHECKED
 
 
 @pytest.mark.parametrize("release", SINCE_0_2)
@@ -481,6 +492,7 @@ def test_fault_list_is_read_with_each_kind_of_effect(release, releases):
     listing = Listing.load(stored)
 
     assert len({type(effect) for effect in listing.effects}) == 9
+    stored, printed = with_current_names([stored, printed], {"way": "direction"})
     assert_kept(leaves(stored), leaves(listing.dump()))
     assert_kept(leaves(printed["faults"]), leaves([fault.public() for fault in listing.faults]))
 

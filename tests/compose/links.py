@@ -66,7 +66,7 @@ def probed_delays_s() -> list[float]:
             break
     else:
         reply = probe()
-    return [way["set"]["delay_s"] for way in json.loads(reply)["ways"]]
+    return [way["set"]["delay_s"] for way in json.loads(reply)["paths"]]
 
 
 def test_links_have_the_delay_and_loss_of_the_topology(lab: Lab) -> None:
@@ -76,7 +76,7 @@ def test_links_have_the_delay_and_loss_of_the_topology(lab: Lab) -> None:
 async def test_probe_runs_from_a_test(lab: Lab) -> None:
     probe = await lab.run("network", "probe")
 
-    assert len(probe["ways"]) == 2
+    assert len(probe["paths"]) == 2
 
 
 async def test_delay_fault_outlasts_the_relay(lab: Lab) -> None:

@@ -57,7 +57,7 @@ def cluster_state(**arguments) -> ClusterState:
     return state
 
 
-def migration(number=1, vm="vm1", state="Travelling"):
+def migration(number=1, vm="vm1", state="Transferring"):
     return {"attempt": number, "vm": vm, "source": "node1", "target": "node2", "state": state}
 
 

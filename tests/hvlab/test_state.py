@@ -27,7 +27,7 @@ def test_unknown_response_fields_are_ignored() -> None:
 
 
 def test_state_of_a_failed_expect_says_which_vms_wait_for_an_isolated_node() -> None:
-    status = {**STATUS, "isolation_waits": [{"sentence": "VM sql01 waits: 9 s left."}]}
+    status = {**STATUS, "isolation_waits": [{"message": "VM sql01 waits: 9 s left."}]}
 
     assert str(cluster_state(status, [VM])).endswith("\nVM sql01 waits: 9 s left.")
     assert cluster_state(status, [VM]) == cluster_state(STATUS, [VM])

@@ -93,7 +93,7 @@ class BadInputLab(Cli):
                 for network in status["networks"]
             )
             view = status["view"]
-            if are_networks_up and view["holds"] and down.isdisjoint(view["members"]):
+            if are_networks_up and view["committed"] and down.isdisjoint(view["members"]):
                 return now
 
     def settled(self, before: dict[str, Any]) -> dict[str, Any]:

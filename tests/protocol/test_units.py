@@ -103,7 +103,7 @@ def test_only_an_implausible_number_needs_a_unit(parse):
 
 def test_implausible_number_of_a_request_is_passed_on_as_text():
     sizes = {name: 4096 for name, row in SETTINGS.items() if row.kind is Kind.MEMORY}
-    plausible = {"memory": 2**20, "downtime": 0.05, "rate": 0, "streams": 2, "kept": True}
+    plausible = {"memory": 2**20, "downtime": 0.05, "rate": 0, "streams": 2, "reuse": True}
 
     assert require_units(sizes) == dict.fromkeys(sizes, "4096")
     assert require_units({"disks": [64], "downtime": 50}) == {"disks": ["64"], "downtime": "50"}

@@ -45,7 +45,7 @@ def document(name, network=None, nodes=None, **more):
 
 
 def cells(kind, marks=lambda _fabric: (), ways=FABRIC_NAMES):
-    """Return the cells of this kind that have an example, as the parameters `setting` and `way`."""
+    """Return the cells of this kind that have an example, as parameters of a test."""
     return [
         pytest.param(name, way, marks=marks(way))
         for name in EXAMPLES

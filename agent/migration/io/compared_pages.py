@@ -14,14 +14,14 @@ from agent.memory.page_runs import Runs, no_runs, union
 from agent.migration.io.dirty_pages import DirtyPages
 from agent.migration.stream.io.round import BatchFilter, WriteCheck
 from protocol.messages import RoundRecord
-from protocol.migration_options import Marking
+from protocol.migration_options import DirtyClearing
 
 
 class ComparedPages(DirtyPages):
-    """`DirtyPages` for a sender that reads `tracker.copy`. The marking option does not apply."""
+    """`DirtyPages` for a sender that reads `tracker.copy`. `clear_dirty` does not apply."""
 
     def __init__(self, tracker: CompareTracker, first_round: Callable[[], Runs]) -> None:
-        super().__init__(tracker, Marking.ROUND, tracker.copy.pages, first_round)
+        super().__init__(tracker, DirtyClearing.ROUND, tracker.copy.pages, first_round)
         self._comparer = tracker
         self._compare_s = 0.0
 

@@ -247,7 +247,7 @@ class _StreamDialer:
             handshake.enable_keepalive(sock)
         self._positions[stream] = StreamPosition(answer.generation, answer.rounds, answer.batches)
         if stream == 1:
-            self.has_cached_pages = order.options.kept and answer.has_cached_pages
+            self.has_cached_pages = order.options.reuse and answer.has_cached_pages
         return sock
 
 
@@ -257,7 +257,7 @@ def _describe_failure(network: NetworkName, error: BaseException) -> str:
 
 def _build_hello(order: Connect, stream: int, generation: Generation) -> StreamHello:
     # Only the first generation asks for cached pages: received pages overwrite the cached image.
-    wants_cached = order.options.kept and generation == FIRST_GENERATION
+    wants_cached = order.options.reuse and generation == FIRST_GENERATION
     return StreamHello(
         order.cluster,
         order.attempt,

@@ -9,7 +9,7 @@ from agent.memory.page_cells import clip
 from agent.memory.page_runs import PageMap, Runs, all_pages, marked_among, minus, no_runs, union
 from agent.migration.stream.io.round import BatchFilter, WriteCheck
 from protocol.messages import RoundRecord
-from protocol.migration_options import Marking
+from protocol.migration_options import DirtyClearing
 
 
 class DirtyPages:
@@ -25,7 +25,7 @@ class DirtyPages:
     def __init__(
         self,
         tracker: DirtyTracker,
-        marking: Marking,
+        clear_dirty: DirtyClearing,
         pages: int,
         first_round: Callable[[], Runs] | None = None,
     ) -> None:
@@ -40,7 +40,7 @@ class DirtyPages:
         self.to_send = no_runs()
         """The pages of that round to send: all of them, or the remainder after a reconnect."""
         self._tracker = tracker
-        self._marking = marking
+        self._clear_dirty = clear_dirty
         self._pages = pages
         self._cleared: PageMap | None = None
         """Pages whose dirty bit was cleared along with a neighbouring batch.
@@ -92,12 +92,12 @@ class DirtyPages:
 
     def defer_all(self) -> Runs:
         """Leave the pages of this round to the next, and return what is left to send: nothing."""
-        assert self._marking is not Marking.SENT, "`end` would forget the deferred pages"
+        assert self._clear_dirty is not DirtyClearing.SENT, "`end` would forget the deferred pages"
         self.remaining, self.to_send = union(self.remaining, self.to_send), no_runs()
         return self.to_send
 
     def _scan_for_round(self, number: int, is_last: bool) -> Runs:
-        clears_on_send = self._marking is Marking.SENT and not is_last
+        clears_on_send = self._clear_dirty is DirtyClearing.SENT and not is_last
         if clears_on_send:
             self._cleared, self._ever_cleared = np.zeros(self._pages, np.bool_), []
         if number == 0:
@@ -111,9 +111,11 @@ class DirtyPages:
 
     def batch_filter(self, *, is_last: bool) -> BatchFilter | None:
         """Return the filter that the sender applies before each batch, or None if it needs none."""
-        if is_last or self._marking is Marking.ROUND:
+        if is_last or self._clear_dirty is DirtyClearing.ROUND:
             return None
-        return self._clear_batch if self._marking is Marking.SENT else self._skip_redirtied
+        return (
+            self._clear_batch if self._clear_dirty is DirtyClearing.SENT else self._skip_redirtied
+        )
 
     def write_check(self) -> WriteCheck | None:
         """Return a function that finds pages written while in flight, or None if that is
@@ -123,7 +125,7 @@ class DirtyPages:
         the round ends. `peek` has skipped the pages that were dirty earlier, so any bit set now is
         new.
         """
-        if self._marking is not Marking.PEEK or not self._tracker.marks_before_write:
+        if self._clear_dirty is not DirtyClearing.PEEK or not self._tracker.marks_before_write:
             return None
         return self._tracker.peek
 
@@ -131,7 +133,7 @@ class DirtyPages:
         """Finish the round and return the pages known so far to need the next one."""
         if is_last:
             return self.remaining
-        if self._marking is Marking.SENT:
+        if self._clear_dirty is DirtyClearing.SENT:
             self.remaining = union(self._cleared_pages(), self._tracker.scan())
         else:
             self.remaining = union(self.remaining, self._tracker.collect())
@@ -144,7 +146,7 @@ class DirtyPages:
     @property
     def clears_on_send(self) -> bool:
         """Whether a page counts as dirty until it is sent, even if it was not written again."""
-        return self._marking is Marking.SENT
+        return self._clear_dirty is DirtyClearing.SENT
 
     def peek(self, first: int, end: int) -> Runs:
         """Return the pages from `first` to `end` that a later round must send, for display.

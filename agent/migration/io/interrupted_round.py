@@ -16,10 +16,10 @@ _COUNTERS = (
     "zero_pages",
     "wire_bytes",
     "seconds",
-    "packed_pages",
+    "compressed_pages",
     "delta_pages",
-    "kept_pages",
-    "left_pages",
+    "cached_pages",
+    "deferred_pages",
     "cpu_s",
     "resent_bytes",
 )

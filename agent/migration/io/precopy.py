@@ -45,7 +45,7 @@ def run_round(
     )
     record = as_record(sent)
     if request.defers_all:
-        record = replace(record, left_pages=dirty.in_use.pages)
+        record = replace(record, deferred_pages=dirty.in_use.pages)
     return finish_round(record, dirty, is_last=True) if request.is_last else record
 
 
@@ -58,10 +58,10 @@ def as_record(sent: RoundStats) -> RoundRecord:
         sent.wire_bytes,
         sent.seconds,
         dirty_pages_at_end=0,
-        packed_pages=sent.packed_pages,
+        compressed_pages=sent.compressed_pages,
         delta_pages=sent.delta_pages,
-        kept_pages=sent.kept_pages,
-        left_pages=sent.left_pages,
+        cached_pages=sent.cached_pages,
+        deferred_pages=sent.deferred_pages,
         cpu_s=sent.cpu_s,
         resent_bytes=sent.resent_bytes,
     )

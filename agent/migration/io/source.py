@@ -34,7 +34,7 @@ from agent.memory.io.guest_memory import VmMemory
 from agent.memory.io.hot_page_tracker import with_hot_page_tracking
 from agent.memory.page_runs import Runs, all_pages, no_runs, union
 from agent.migration import memory_map
-from agent.migration.io import handshake, kept_pages, used_pages
+from agent.migration.io import cached_pages, handshake, used_pages
 from agent.migration.io.compared_pages import ComparedPages
 from agent.migration.io.control_stream import ControlStream
 from agent.migration.io.dialer import Streams, open_streams, reopen_streams
@@ -61,7 +61,7 @@ from protocol.errors import ClusterError, NotReady, PeerUnreachable
 from protocol.failure_causes import NO_MIGRATION_NETWORK
 from protocol.io.threads import WorkThread
 from protocol.messages import MigrationMessage, RoundReceived, RoundRecord
-from protocol.migration_options import Marking, MigrationOptions
+from protocol.migration_options import DirtyClearing, MigrationOptions
 from protocol.names import AttemptId, NetworkName, Verify, VmName, VmSpec
 from protocol.thread_load import ThreadLoad
 
@@ -313,7 +313,7 @@ class Source:
         await used_pages.announce(streams.socks[1], listed)
         if not streams.has_cached_pages:
             return None
-        return await kept_pages.receive_hashes(streams.socks[1], vm.spec.pages, listed)
+        return await cached_pages.receive_hashes(streams.socks[1], vm.spec.pages, listed)
 
     def _fail_tracking(
         self, attempt: AttemptId, error: OSError, feed: Callable[[Event], None]
@@ -691,7 +691,7 @@ class Source:
             )
             outgoing.dirty = DirtyPages(
                 outgoing.tracker,
-                Marking.ROUND if request.defers_all else outgoing.options.marking,
+                DirtyClearing.ROUND if request.defers_all else outgoing.options.clear_dirty,
                 vm.memory.pages,
                 first_round,
             )

@@ -26,7 +26,7 @@ from agent.io.clock import boottime
 from agent.io.log import Logger
 from agent.memory.io.running_digest import RunningDigest
 from agent.memory.page_runs import Runs, all_pages
-from agent.migration.io import handshake, kept_pages, used_pages
+from agent.migration.io import cached_pages, handshake, used_pages
 from agent.migration.io.acceptor import (
     STREAMS_MAX,
     AcceptedStreams,
@@ -317,7 +317,7 @@ class Target:
         image, incoming.vm.image = incoming.vm.image, None
         assert image is not None, "the image was offered in the handshake"
         on_progress = partial(self._feed, HashesProgressed(incoming.order.attempt))
-        await kept_pages.send_hashes(sock, image, in_use, on_progress)
+        await cached_pages.send_hashes(sock, image, in_use, on_progress)
 
     def _check_still_expected(self, greeting: StreamHello, incoming: IncomingMigration) -> None:
         if self._attempts.get(greeting.attempt) is not incoming or check_hello(greeting, incoming):

@@ -95,7 +95,7 @@ static class Http
         var token = Environment.GetEnvironmentVariable("HVLAB_TOKEN")?.Trim() ?? "";
         if (token == "") return "";
         if (token.Length > 1024 || token.Any(letter => letter is < '!' or > '~'))
-            throw new HvlabException("bad-words", "invalid token in HVLAB_TOKEN: expected at most 1024 printable ASCII characters without spaces",
+            throw new HvlabException("usage-error", "invalid token in HVLAB_TOKEN: expected at most 1024 printable ASCII characters without spaces",
                 ErrorCategory.InvalidArgument) { ExitCode = HvlabException.ExitUsage };
         return $"Authorization: Bearer {token}\r\n";
     }

@@ -90,5 +90,5 @@ static class Tls
     }
 
     static HvlabException Unusable(string problem) =>
-        new("bad-words", $"{CaVariable}: {problem}", ErrorCategory.InvalidArgument) { ExitCode = HvlabException.ExitUsage };
+        new("usage-error", $"{CaVariable}: {problem}", ErrorCategory.InvalidArgument) { ExitCode = HvlabException.ExitUsage };
 }

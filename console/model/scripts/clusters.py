@@ -59,7 +59,7 @@ def lines(request: Request, state: ClusterState, row: Data) -> Iterator[Line]:
             yield sh("validate", *nodes, include=include)
         case "PUT", "quorum":
             yield from _quorum(request["mode"], request["witness"] or {})
-        case "POST", "quorum", "force" if request["oath"]:
+        case "POST", "quorum", "force" if request["confirm"]:
             yield ps("Start-ClusterNode", Name=request["nodes"], ForceQuorum=True)
             yield sh("quorum force", *request["nodes"], confirm=QUORUM_PHRASE)
         case "POST", "groups", name, "move":

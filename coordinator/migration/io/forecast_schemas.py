@@ -8,7 +8,7 @@ from coordinator.io.api.derived_models import DERIVED
 from coordinator.io.api.models import Answered, Body, Bytes, Count, Name, Rate, Seconds
 from protocol.api.attempts import COPY, SETUP, Figure, Savings, Spread
 from protocol.messages.forecasts import RECORDING_INTERVAL_S_MIN, RECORDING_S_MAX
-from protocol.migration_options import Compress, Marking
+from protocol.migration_options import Compress, DirtyClearing
 
 WINDOW_S_MAX = 30.0
 Window = Annotated[Seconds, Field(gt=0, le=WINDOW_S_MAX)]
@@ -35,7 +35,7 @@ class EstimateBody(Body):
     compress: Compress | None = Field(None, description="off, auto or zstd")
     level: Count | None = Field(None, description="a zstd compression level, 1 to 19")
     delta: Bytes | None = Field(None, description="a cache size for delta encoding, such as 64MiB")
-    kept: bool | None = Field(
+    reuse: bool | None = Field(
         None, description="true or false; true skips pages that the target has cached"
     )
     checksum: bool | None = Field(
@@ -44,7 +44,7 @@ class EstimateBody(Body):
     encrypt: bool | None = Field(
         None, description="true or false; true encrypts all traffic between the two nodes"
     )
-    marking: Marking | None = Field(
+    clear_dirty: DirtyClearing | None = Field(
         None, description="round, sent or peek (when dirty bits are cleared)"
     )
     rate: Rate | None = Field(None, description="a rate limit such as 118MB/s, or 0 for none")
@@ -105,7 +105,7 @@ class Estimate(Answered):
     basis: str = Field(description="the source of the throughput estimate")
     wire_bytes_per_s: Annotated[Spread, DERIVED]
     zero_share: float
-    packed_share: float = Field(description="compressed size of the pages, as a fraction")
+    compressed_share: float = Field(description="compressed size of the pages, as a fraction")
     savings: Annotated[Savings | None, DERIVED] = Field(
         description="null if every page is sent in full"
     )
@@ -129,7 +129,7 @@ class DrainEstimate(Answered):
     """The predicted cost of migrating all VMs off a node."""
 
     node: str
-    at_once: int
+    concurrent_migrations: int
     order: list[str]
     vms: list[Moving]
     stay: list[Staying]

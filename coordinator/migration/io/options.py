@@ -6,7 +6,7 @@ from typing import Any
 from pydantic import BaseModel
 
 OPTION_FIELDS = {
-    **{name: name for name in ("streams", "stripe", "compress", "level", "kept", "marking")},
+    **{name: name for name in ("streams", "stripe", "compress", "level", "reuse", "clear_dirty")},
     **{"delta": "delta_bytes", "checksum": "checked", "encrypt": "encrypted"},
     **{"rate": "rate_bytes_per_s", "downtime": "downtime_s"},
 }

@@ -18,7 +18,7 @@ from coordinator.io.api.models import (
     VhdPath,
 )
 from coordinator.migration.io.forecast_schemas import PolicyName
-from protocol.migration_options import Compress, Marking
+from protocol.migration_options import Compress, DirtyClearing
 from protocol.names import Priority, Verify
 
 
@@ -68,7 +68,7 @@ class MigrateBody(Body):
         description="a cache size for delta encoding of re-sent pages, such as 64MiB, or 0 for "
         "none",
     )
-    kept: bool | None = Field(
+    reuse: bool | None = Field(
         None, description="true or false; true skips pages that the target has cached"
     )
     checksum: bool | None = Field(
@@ -80,7 +80,7 @@ class MigrateBody(Body):
     stripe: bool | None = Field(
         None, description="true or false; true spreads the streams over all reachable networks"
     )
-    marking: Marking | None = Field(
+    clear_dirty: DirtyClearing | None = Field(
         None, description="round, sent or peek (when dirty bits are cleared)"
     )
     rate: Rate | None = Field(

@@ -33,7 +33,7 @@ class QuorumHandlers:
         """Force the cluster to run on the given nodes without quorum."""
         body: ForceBody = call.body
         request = ForceQuorum(
-            tuple(map(NodeName, body.nodes)), body.oath, body.ignore_persistent_state
+            tuple(map(NodeName, body.nodes)), body.confirm, body.ignore_persistent_state
         )
         reply = await self._core.ask(request, OK)
         return Reply(OK, self._core.snapshot.quorum) if is_success(reply) else reply

@@ -53,7 +53,7 @@ class ForceBody(StartBody):
     nodes: Annotated[list[Name], Field(min_length=1, max_length=NODES_MAX)] = Field(
         description="a list of 1 to 64 names of configured nodes on which the cluster is to run"
     )
-    oath: bool = Field(
+    confirm: bool = Field(
         description="true or false; true confirms that no other node of the cluster is running "
         "anything"
     )

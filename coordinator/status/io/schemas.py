@@ -37,7 +37,7 @@ class IsolationWait(Answered):
     node: str = Field(description="the isolated node")
     vm_count: int = Field(description="its unmonitored VMs that have the same resiliency period")
     left_s: int = Field(description="seconds until that period has passed for all of them")
-    sentence: str
+    message: str
 
 
 class CoordinatorInStatus(Answered):

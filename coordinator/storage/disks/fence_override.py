@@ -50,7 +50,7 @@ class ForceDiskPlan(Operation[ForceDisk]):
                 "nodes can still write, forcing corrupts data. Make sure that they are powered "
                 "off and stay off until they rejoin, then pass --confirm."
             )
-            return Declined(ErrorCode.OATH_MISSING, message)
+            return Declined(ErrorCode.CONFIRMATION_MISSING, message)
         remaining = tuple(r for r in row.registrants if r.incarnation not in dead)
         updated = replace(row, registrants=remaining)
         log_entry = entries.fencing_overridden(row.name, row.volume, dead)

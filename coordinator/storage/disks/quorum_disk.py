@@ -108,8 +108,8 @@ def _check_size_and_content(name: str, status: DiskStatus) -> Declined | None:
         return Declined(ErrorCode.DISK_TOO_SMALL, message)
     if status.content in (DiskContent.OURS, DiskContent.FOREIGN, DiskContent.DAMAGED):
         message = (
-            f"Disk {name} holds {status.content.value}, which a witness would destroy: choose a "
-            "blank disk."
+            f"Disk {name} holds {status.content.description}, which a witness would destroy: "
+            "choose a blank disk."
         )
         is_damaged = status.content is DiskContent.DAMAGED
         return Declined(ErrorCode.DISK_NOT_BLANK, message, is_lab_limit=not is_damaged)

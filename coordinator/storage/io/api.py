@@ -104,7 +104,7 @@ class StorageHandlers:
     async def force_disk(self, call: Call) -> Reply:
         """Skip fencing, after confirming that the unfenced nodes are powered off."""
         disk = call.path_params["disk"]
-        return await self._change_disk(ForceDisk(disk, call.body.oath), disk, OK)
+        return await self._change_disk(ForceDisk(disk, call.body.confirm), disk, OK)
 
     async def _change_disk(self, request: Request, disk: str, status: int) -> Reply:
         reply = await self._core.ask(request, status)

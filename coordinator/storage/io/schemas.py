@@ -27,7 +27,7 @@ class SwitchBody(Body):
 
 
 class OathBody(Body):
-    oath: bool = Field(
+    confirm: bool = Field(
         False,
         description="true or false; true confirms that the nodes that cannot be fenced are "
         "powered off",

@@ -118,7 +118,7 @@ def check_can_hold_volume(state: CoreState, row: DiskRow, force: bool) -> Declin
         return Declined(ErrorCode.DISK_UNREAD, message)
     if content in (DiskContent.FOREIGN, DiskContent.DAMAGED) and not force:
         message = (
-            f"{row.name} holds {content.value} (5964), and formatting would destroy it. "
+            f"{row.name} holds {content.description} (5964), and formatting would destroy it. "
             f"`{advise('csv add', row.name, force=True)}` formats it anyway."
         )
         is_damaged = content is DiskContent.DAMAGED

@@ -88,7 +88,7 @@ class ValidationShort(Answered):
     inconclusive: bool = Field(
         default=False, description="no test failed, but some timed out on an overloaded machine"
     )
-    sentence: str
+    message: str
     not_checked: list[str] = Field(
         default=[], description="the tests that lacked evidence on a subject, with the reasons"
     )

@@ -82,5 +82,5 @@ class WhyHandlers:
 
 def _reply(vm: str, attempt: int | None, message: str, answers: Iterable[Answer]) -> Reply:
     serialized = [asdict(answer) for answer in answers]
-    data = {"vm": vm, "attempt": attempt, "sentence": message, "answers": serialized}
+    data = {"vm": vm, "attempt": attempt, "message": message, "answers": serialized}
     return Reply(OK, data)

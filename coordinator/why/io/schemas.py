@@ -13,7 +13,7 @@ class Evidence(Answered):
 
 class Cause(Answered):
     code: str = Field(description="a stable identifier for the kind of cause")
-    sentence: str
+    message: str
     seconds: float | None = Field(
         description="time attributed to this cause; null if the answer is not about a duration"
     )
@@ -28,7 +28,7 @@ class Answer(Answered):
         description="outcome, total, blackout or forecast for an attempt; state, place, "
         "downtime, lease, network or mobility for a VM"
     )
-    sentence: str
+    message: str
     seconds: float | None
     causes: list[Cause] = Field(description="largest first")
     unrecorded: list[str] = Field(description="relevant facts that were not recorded")
@@ -37,5 +37,5 @@ class Answer(Answered):
 class Why(Answered):
     vm: str
     attempt: int | None = Field(description="the requested attempt, or the VM's latest")
-    sentence: str
+    message: str
     answers: list[Answer]

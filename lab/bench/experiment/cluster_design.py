@@ -27,7 +27,7 @@ LIGHT_WORKLOAD = "uniform:rate=64KiB/s"
 """An idle guest has no process, so nothing would show when it stops."""
 
 _LINK_CONDITIONS = ("link", "link_delay", "link_loss", "migration_network")
-_OF_ONE_MIGRATION = ("kept", "competing_traffic", "competing_network")
+_OF_ONE_MIGRATION = ("reuse", "competing_traffic", "competing_network")
 
 
 def default_workload(settings: ClusterSettings) -> str:
@@ -56,7 +56,7 @@ def default_topology(cases: Sequence[Case]) -> Topology:
         3,
         memory=exact_size(memory_bytes + HEADROOM_BYTES),
         delay="1s",
-        kept=exact_size(memory_bytes) if any(case.options.get("kept") for case in cases) else "",
+        kept=exact_size(memory_bytes) if any(case.options.get("reuse") for case in cases) else "",
         switch="external" if any(case.serves_clients for case in cases) else "",
         clock="1.0" if any(case.settings.action.needs == CLOCK for case in cases) else "",
         networks=networks,

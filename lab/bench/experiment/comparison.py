@@ -84,7 +84,7 @@ class Comparison:
         return Verdict.PASS if is_decided else Verdict.INCONCLUSIVE
 
     @property
-    def sentence(self) -> str:
+    def message(self) -> str:
         """The verdict, with the results that it rests on."""
         alike = [row for row in self.rows if row.verdict is self.verdict]
         some = f"{len(alike)} of {plural(len(self.rows), 'result')}"

@@ -80,8 +80,8 @@ COLUMNS = (
     *("response_p50_s", "response_p99_s", "requests", "guest_bytes_per_s", "stopped_at_limit"),
     "transfer_s",
 )
-_CHOICES = ("fill", "compress", "marking", "verify", "qemu")
-_COUNTS_AND_FLAGS = ("streams", "level", "kept", "checksum", "encrypt", "stripe")
+_CHOICES = ("fill", "compress", "clear_dirty", "verify", "qemu")
+_COUNTS_AND_FLAGS = ("streams", "level", "reuse", "checksum", "encrypt", "stripe")
 _TEXT_KEYS = ("name", "about", "topology", "timeout", "baseline", "policies")
 _NETWORK_KEYS = ("migration_network", "competing_network")
 _OR_ONE = BeforeValidator(lambda value: value if isinstance(value, list) else [value])
@@ -156,16 +156,6 @@ class Experiment:
     def has_qemu(self) -> bool:
         return any(case.qemu for case in self.cases)
 
-    def with_rate_limits(self) -> "Experiment":
-        """Return a built-in experiment as it was until 0.4.0: with a rate limit for each link."""
-        cases = [
-            replace(case, link_bytes_per_s=0, options={"rate": "118MB/s", **case.options})
-            if case.link_bytes_per_s
-            else case
-            for case in self.cases
-        ]
-        return replace(self, cases=cases)
-
     @functools.cached_property
     def _cluster_topology(self) -> Topology:
         return self.topology or cluster_design.default_topology(self.cases)
@@ -175,7 +165,7 @@ class Experiment:
             topology = cluster_design.with_links(self._cluster_topology, case.cluster)
             return topology.model_copy(update={"policies": self.policies})
         largest = max(other.memory_bytes for other in self.cases)
-        kept = any(other.options.get("kept") for other in self.cases)
+        kept = any(other.options.get("reuse") for other in self.cases)
         topology = self.topology or two_nodes(largest, kept=kept)
         shape = {"rate": case.link_bytes_per_s} if case.link_bytes_per_s else {}
         networks = {

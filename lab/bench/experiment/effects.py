@@ -39,7 +39,7 @@ _PROPERTY_BY_OPTION = {
     "compress": "MigrationCompression",
     "level": "MigrationCompressionLevel",
     "delta": "MigrationDeltaCache",
-    "kept": "MigrationKeptPages",
+    "reuse": "MigrationKeptPages",
     "streams": "MigrationStreams",
     "downtime": "MigrationDowntime",
 }
@@ -120,31 +120,31 @@ def _unused_policy(case: Case, records: Sequence[Attempt]) -> Iterator[Unused]:
     elif any(record.get("missed_downtime") for record in records):
         yield "downtime", "the blackout was longer"
     if case.workload == "idle":
-        yield "marking", "an idle guest dirties no page"
+        yield "clear_dirty", "an idle guest dirties no page"
     if case.verify != "off" and any(record["verified"] is None for record in records):
         yield "verify", "the memory was not compared"
 
 
 def _unused_encodings(records: Sequence[Attempt]) -> Iterator[Unused]:
-    travel = records[0]["travel"]
+    transfer_options = records[0]["transfer_options"]
     rounds = [row for record in records for row in record["rounds"]]
-    if travel["compress"] != "off" and not any(row["packed_pages"] for row in rounds):
+    if transfer_options["compress"] != "off" and not any(row["compressed_pages"] for row in rounds):
         yield "compress", "no page was sent compressed"
-    if travel["compress"] != "zstd":
+    if transfer_options["compress"] != "zstd":
         yield "level", "it applies only to the compression zstd"
-    if travel["delta_bytes"] and not any(row["delta_pages"] for row in rounds):
+    if transfer_options["delta_bytes"] and not any(row["delta_pages"] for row in rounds):
         yield "delta", "no page was sent as a delta"
-    if travel["kept"] and not any(row["kept_pages"] for row in rounds):
-        yield "kept", "no page came from the target's cache"
+    if transfer_options["reuse"] and not any(row["cached_pages"] for row in rounds):
+        yield "reuse", "no page came from the target's cache"
 
 
 def _unused_limits(case: Case, records: Sequence[Attempt]) -> Iterator[Unused]:
-    travel = records[0]["travel"]
-    if travel["streams"] > (most := math.ceil(case.used_bytes / STRIPE_BYTES)):
+    transfer_options = records[0]["transfer_options"]
+    if transfer_options["streams"] > (most := math.ceil(case.used_bytes / STRIPE_BYTES)):
         yield "streams", f"{exact_size(case.used_bytes)} occupy only {plural(most, 'stream')}"
-    if travel["stripe"] and travel["streams"] == 1:
+    if transfer_options["stripe"] and transfer_options["streams"] == 1:
         yield "stripe", "there was only one stream"
-    if 0 < (limit := travel["rate_bytes_per_s"]) < (case.request.rate or math.inf):
+    if 0 < (limit := transfer_options["rate_bytes_per_s"]) < (case.request.rate or math.inf):
         yield "rate", f"the cluster limits a migration to {format_rate(limit)}"
 
 

@@ -124,8 +124,6 @@ def as_begun(
     versions = [experiment]
     if experiment.as_parsed:
         versions.append(experiment.as_parsed)
-    if experiment.is_builtin:
-        versions.append(experiment.with_rate_limits())
     for candidate in versions:
         if _fingerprint(candidate, predict, lab) == design:
             return candidate

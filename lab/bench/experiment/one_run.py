@@ -94,7 +94,7 @@ async def _measure_action(testbed: Testbed, case: Case, links: dict[str, Network
     if len(records) == case.settings.vms and not case.settings.action.fault:
         run.setdefault("outage_s", run["blackout_s"])
         # A rate limit applies to each migration, and an unknown number of them overlap.
-        is_limited = records[0]["travel"]["rate_bytes_per_s"]
+        is_limited = records[0]["transfer_options"]["rate_bytes_per_s"]
         rate = None if is_limited else _available_rate(case, records[0], links)
         if copy_s := theory.expected_copy_s(case, rate):
             run["theory_s"] = len(records) * copy_s
@@ -123,7 +123,7 @@ async def _storage_rate(
 async def _measure_migration(testbed: Testbed, case: Case, links: dict[str, NetworkLinks]) -> Run:
     free_before = await machine_load.free_processors()
     await testbed.prepare(case)
-    if case.options.get("kept"):
+    if case.options.get("reuse"):
         await testbed.move(case)  # leaves an image on the next target
     async with (
         _conditions(testbed, case, links) as (networks, arrivals),
@@ -158,7 +158,7 @@ async def _measure_migration(testbed: Testbed, case: Case, links: dict[str, Netw
         "transfer_s": run.total_s,
         "cpu_s": run.cpu_s if testbed.is_own else None,
         "rounds": len(run.rounds),
-        "pages": sum(row["pages"] - row["kept_pages"] for row in run.rounds),
+        "pages": sum(row["pages"] - row["cached_pages"] for row in run.rounds),
         "guest_bytes_per_s": run.guest_bytes_per_s,
         "competing_share": competing_share,
         "theory_s": theory.expected_copy_s(case, rate),
@@ -175,9 +175,9 @@ async def _measure_migration(testbed: Testbed, case: Case, links: dict[str, Netw
 
 def _available_rate(case: Case, record: Attempt, links: dict[str, NetworkLinks]) -> float | None:
     network = record["network"] or ""
-    travel = record["travel"]
-    rate = theory.available_rate(case, network, links[network], travel["streams"])
-    return rate and min(rate, travel["rate_bytes_per_s"] or math.inf)
+    transfer_options = record["transfer_options"]
+    rate = theory.available_rate(case, network, links[network], transfer_options["streams"])
+    return rate and min(rate, transfer_options["rate_bytes_per_s"] or math.inf)
 
 
 @contextlib.asynccontextmanager

@@ -63,7 +63,7 @@ def _round_spans(record: Attempt) -> Iterator[Span]:
     started_at = record["asked_at"]  # after any wait in the queue
     at = started_at + steps.get(Step.FIRST_ROUND.value, 0.0)
     for row in rounds[:-1] if record["outcome"] in SWITCHED_OVER else rounds:
-        length_s = row["seconds"] + row["stood_s"]
+        length_s = row["seconds"] + row["stalled_s"]
         yield at, at + length_s
         at += length_s
     if rounds and Step.PULL.value in steps:

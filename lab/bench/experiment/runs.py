@@ -135,6 +135,6 @@ def with_copy_time(run: Run) -> Run:
     # The blackout of a verified run includes the verification, whose time was not stored.
     if "copy_s" in run or not rounds or run.get("verified") is not None:
         return run
-    is_post_copy = rounds[-1].get("awaited_pages") or rounds[-1]["seconds"] > run["blackout_s"]
+    is_post_copy = rounds[-1].get("faulted_pages") or rounds[-1]["seconds"] > run["blackout_s"]
     outside_blackout = rounds if is_post_copy else rounds[:-1]
     return {**run, "copy_s": sum(row["seconds"] for row in outside_blackout) + run["blackout_s"]}

@@ -13,6 +13,7 @@ from lab.bench.experiment import actions
 from lab.bench.experiment.runs import RESULTS, Run, as_fallen_back, with_copy_time
 from protocol.failure_causes import fallback_of_released_reason
 from protocol.io.text_file import read_text_file
+from protocol.renamed_fields import MIGRATION_FIELDS, with_current_names
 
 T = TypeVar("T")
 
@@ -74,12 +75,26 @@ def upgraded(entries: Sequence[Run]) -> list[Run]:
         for case, settings in start.get("settings", {}).items()
     }
     return [
-        _upgrade_run(entry, action_by_case.get(entry["case"], "")) if "case" in entry else entry
+        _upgrade_run(entry, action_by_case.get(entry["case"], ""))
+        if "case" in entry
+        else _upgrade_start(entry)
         for entry in entries
     ]
 
 
+def _upgrade_start(start: Run) -> Run:
+    """The keys of `settings` are the names of cases, which stay as they are."""
+    if "settings" not in start:
+        return start
+    settings = {
+        case: with_current_names(values, MIGRATION_FIELDS)
+        for case, values in start["settings"].items()
+    }
+    return {**start, "settings": settings}
+
+
 def _upgrade_run(run: Run, action_text: str = "") -> Run:
+    run = with_current_names(run, MIGRATION_FIELDS)
     if fallback_of_released_reason(run.get("reason") or ""):
         return as_fallen_back(run)
     run = with_copy_time(run)
@@ -247,10 +262,10 @@ def _add_bench(saved: Saved, data: Mapping[str, Any]) -> None:
 
 
 def _add_comparison(saved: Saved, name: str, data: Mapping[str, Any], is_busy: bool) -> None:
-    for case in data["cases"]:
+    for case in with_current_names(data["cases"], MIGRATION_FIELDS):
         key = f"{name}: {case['name']}"
         guest = {"memory": data["memory_bytes"], "workload": case["load"], "policy": case["policy"]}
-        saved.settings[key] = guest | case["travel"]
+        saved.settings[key] = guest | case["transfer_options"]
         saved.facts |= features_of(case["runs"])
         _add_results_to_judge(saved, [key], data)
         if case["missing"] and case["runs"]:

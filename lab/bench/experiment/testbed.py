@@ -293,7 +293,7 @@ class Testbed:
         """Run and measure one migration. Raises NotAvailable if it fails or is refused."""
         try:
             await self.prepare(case)
-            if case.options.get("kept"):
+            if case.options.get("reuse"):
                 await self.move(case)  # leaves an image on the next target
             record, run = await self.move(case)
             tracker = await self.dirty_tracker()

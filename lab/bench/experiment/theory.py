@@ -74,7 +74,7 @@ def expected_copy_s(case: Case, rate_bytes_per_s: float | None) -> float | None:
     if rate_bytes_per_s is None or math.isinf(rate_bytes_per_s):
         return None
     request = case.request
-    if case.fill != "random" or case.policy != "2008r2" or request.kept or request.delta:
+    if case.fill != "random" or case.policy != "2008r2" or request.reuse or request.delta:
         return None
     workload = parse_workload(case.workload)
     if workload.others:
@@ -83,7 +83,12 @@ def expected_copy_s(case: Case, rate_bytes_per_s: float | None) -> float | None:
         return case.used_bytes / rate_bytes_per_s
     is_uniform = workload.name == "uniform" and 0 < workload.set_bytes <= case.used_bytes
     converges = 0 < workload.rate_bytes_per_s <= WRITE_SHARE_MAX * rate_bytes_per_s
-    if is_uniform and converges and case.options.get("marking") == "round" and not request.downtime:
+    if (
+        is_uniform
+        and converges
+        and case.options.get("clear_dirty") == "round"
+        and not request.downtime
+    ):
         return rounds_s(case.used_bytes, workload, rate_bytes_per_s)
     return None
 

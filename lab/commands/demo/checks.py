@@ -369,4 +369,4 @@ def _covered_bytes(record: Round) -> int:
     """Return the bytes that a round covered: pages sent, plus pages deferred because they were
     dirtied again.
     """
-    return int(record["pages"] + record["left_pages"]) * PAGE_BYTES
+    return int(record["pages"] + record["deferred_pages"]) * PAGE_BYTES

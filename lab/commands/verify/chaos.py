@@ -72,7 +72,7 @@ def chaos(
             "shrinking. Default: 10.",
         ),
     ] = None,
-    at_once: Annotated[
+    labs_max: Annotated[
         int | None,
         typer.Option(
             "--parallel",
@@ -118,7 +118,7 @@ def chaos(
                 runs.append(campaign.replay_schedule(schedule, seed, environment))
             else:
                 live = campaign.run_live_campaign(
-                    seed or 0, minutes, environment, runs, at_once or 1, is_linux=is_linux
+                    seed or 0, minutes, environment, runs, labs_max or 1, is_linux=is_linux
                 )
                 run(cancel_on_signals(live))
             if runs[-1].failure:

@@ -44,10 +44,10 @@ def check_has_links(record: LabRecord) -> None:
         )
 
 
-def parse_direction(way: str) -> Direction:
-    if way not in DIRECTIONS:
-        raise LabError(f"invalid direction {way!r}: {did_you_mean(way, DIRECTIONS)}")
-    return "out" if way == "out" else "in" if way == "in" else "both"
+def parse_direction(direction: str) -> Direction:
+    if direction not in DIRECTIONS:
+        raise LabError(f"invalid direction {direction!r}: {did_you_mean(direction, DIRECTIONS)}")
+    return "out" if direction == "out" else "in" if direction == "in" else "both"
 
 
 def build_cuts(
@@ -56,7 +56,7 @@ def build_cuts(
     *,
     network: str | None = None,
     peer: str | None = None,
-    way: str = "both",
+    direction: str = "both",
     kind: str | None = None,
     port: int | None = None,
     share: float = 1.0,
@@ -77,7 +77,7 @@ def build_cuts(
         raise LabError(f"unknown network {network!r}: {did_you_mean(network, topology.networks)}")
     if kind is not None and kind not in CLASSES:
         raise LabError(f"unknown traffic class {kind!r}: {did_you_mean(kind, CLASSES)}")
-    direction = parse_direction(way)
+    direction = parse_direction(direction)
     networks = [
         net
         for net in (topology.networks if network is None else (network,))
@@ -91,7 +91,7 @@ def build_cuts(
             host=host,
             network=net,
             peer=peer or "",
-            way=direction,
+            direction=direction,
             kind=kind or "",
             port=port or 0,
             share=share,

@@ -181,9 +181,9 @@ def _relay_counters(record: LabRecord, path: NetworkPath, kind: TrafficClass) ->
         return {}
     counters = {"out": 0, "in": 0}
     for row in reply["wires"]:
-        if row["way"] not in counters:
+        if row["direction"] not in counters:
             continue
-        end = path.sender if row["way"] == "out" else path.receiver
+        end = path.sender if row["direction"] == "out" else path.receiver
         if (row["network"], row["host"], row["kind"]) == (path.network, end, kind.value):
-            counters[row["way"]] = row["delivered_bytes"]
+            counters[row["direction"]] = row["delivered_bytes"]
     return counters

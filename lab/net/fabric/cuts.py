@@ -22,12 +22,12 @@ TUNNEL_MARK = 1
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Cut:
-    """A fault that drops or slows traffic. `way` is the direction as seen from `host`."""
+    """A fault that drops or slows traffic. `direction` is the direction as seen from `host`."""
 
     host: str
     network: str
     peer: str = ""
-    way: Direction = "both"
+    direction: Direction = "both"
     kind: str = ""
     """A traffic class; empty for all."""
 
@@ -56,9 +56,9 @@ class Cut:
         """For each of its directions, an id of the matching traffic that fits a rule's comment."""
         ends = {"out": (self.host, self.peer), "in": (self.peer, self.host)}
         return {
-            way: _digest(f"{self.network} {sender} {receiver} {self.kind} {self.port}")
-            for way, (sender, receiver) in ends.items()
-            if self.way in ("both", way)
+            direction: _digest(f"{self.network} {sender} {receiver} {self.kind} {self.port}")
+            for direction, (sender, receiver) in ends.items()
+            if self.direction in ("both", direction)
         }
 
     @staticmethod
@@ -70,7 +70,7 @@ class Cut:
         return (
             (self.host, self.network) == (other.host, other.network)
             and self.peer in ("", other.peer)
-            and self.way in ("both", other.way)
+            and self.direction in ("both", other.direction)
             and self.kind in ("", other.kind)
             and self.port in (0, other.port)
         )
@@ -78,7 +78,7 @@ class Cut:
     def from_peer(self) -> "Cut":
         """Return the same cut as seen from the other end. Without a peer, its host is empty."""
         opposite: dict[Direction, Direction] = {"both": "both", "out": "in", "in": "out"}
-        return replace(self, host=self.peer, peer=self.host, way=opposite[self.way])
+        return replace(self, host=self.peer, peer=self.host, direction=opposite[self.direction])
 
     def overlaps(self, other: "Cut") -> bool:
         """Return whether some traffic may match both cuts."""
@@ -91,7 +91,7 @@ class Cut:
             and agree(self.host, seen.host)
             and agree(self.peer, seen.peer)
             and (self.host or seen.host) != (self.peer or seen.peer)
-            and {self.way, seen.way} != {"out", "in"}
+            and {self.direction, seen.direction} != {"out", "in"}
             and agree(self.kind, seen.kind)
             and agree(self.port, seen.port)
             for seen in (other, other.from_peer())
@@ -192,7 +192,7 @@ def _rules(cut: Cut, ports: Ports, port_of: PortLookup) -> Iterator[Rule]:
     host_port = port_of(cut.host, cut.network)
     peer_port = port_of(cut.peer, cut.network) if cut.peer else ""
     for direction, start, end in (("out", host_port, peer_port), ("in", peer_port, host_port)):
-        if cut.way not in ("both", direction):
+        if cut.direction not in ("both", direction):
             continue
         for selector in _selectors(cut, ports):
             yield replace(
@@ -235,7 +235,7 @@ def _at_either_end(transport: int, port: int) -> Iterator[Rule]:
 
 def describe_cut(cut: Cut) -> str:
     """Describe a cut, as in `node1 to all hosts on migration, class heartbeat`."""
-    direction = {"both": "with", "out": "to", "in": "from"}[cut.way]
+    direction = {"both": "with", "out": "to", "in": "from"}[cut.direction]
     scope = (f", class {cut.kind}" if cut.kind else "") + (f", port {cut.port}" if cut.port else "")
     share = "" if cut.share >= 1.0 else f", {cut.share * 100:g}% of packets"
     rate = f", limited to {exact_bit_rate(cut.rate_bytes_per_s)}" if cut.rate_bytes_per_s else ""

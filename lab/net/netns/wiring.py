@@ -80,7 +80,7 @@ def _mark_tunnels(
 def losses(topology: Topology) -> tuple[Cut, ...]:
     """Return the topology's own packet loss as outbound cuts."""
     return tuple(
-        Cut(host=host, network=network, way="out", share=loss)
+        Cut(host=host, network=network, direction="out", share=loss)
         for network in topology.networks
         for host in hosts_on(topology, network)
         if (loss := nic_settings(topology, host, network).loss)

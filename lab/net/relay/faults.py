@@ -91,9 +91,9 @@ def faults_of(cut: Cut, listeners: Iterable[Listener]) -> Iterator[Fault]:
     else:
         impairment = Impairment(cut=True) if cut.share >= 1 else Impairment(loss=cut.share)
     spares_tunnels = isinstance(cut, TunnelSparingCut)
-    if cut.way in ("both", "out"):
+    if cut.direction in ("both", "out"):
         yield Fault(cut.network, cut.host, cut.peer, impairment, kinds, spares_tunnels)
-    if cut.way in ("both", "in"):
+    if cut.direction in ("both", "in"):
         yield Fault(cut.network, cut.peer, cut.host, impairment, kinds, spares_tunnels)
 
 

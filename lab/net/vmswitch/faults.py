@@ -64,11 +64,11 @@ class Transit:
 class _Rule:
     """One direction of a cut. All frames that match it share its rate."""
 
-    def __init__(self, cut: Cut, way: str) -> None:
+    def __init__(self, cut: Cut, direction: str) -> None:
         self.cut = cut
         self.link = Link(Impairment(cut.rate_bytes_per_s, cut.delay_s))
-        self._is_outbound = way == "out"
-        self._random = random.Random(f"{cut}/{way}")
+        self._is_outbound = direction == "out"
+        self._random = random.Random(f"{cut}/{direction}")
 
     def matches(self, transit: Transit) -> bool:
         cut = self.cut
@@ -111,9 +111,9 @@ class FrameFaults:
         on_frames = [cut for cut in cuts if cut.kind in ("", TrafficClass.CLIENT.value)]
         on_frames.sort(key=lambda cut: bool(cut.slowdown))  # a dropped frame takes no bandwidth
         self._rules = {
-            (cut, way): before.pop((cut, way), _Rule(cut, way))
+            (cut, direction): before.pop((cut, direction), _Rule(cut, direction))
             for cut in dict.fromkeys(on_frames)
-            for way in cut.flows
+            for direction in cut.flows
         }
         self.hits = set()
         for healed in reversed(before.values()):  # the last rule has the oldest frames

@@ -65,11 +65,11 @@ async def run_live_campaign(
     minutes: float,
     env: LiveEnvironment,
     results: list[ChaosResult],
-    at_once: int = 1,
+    labs_max: int = 1,
     *,
     is_linux: bool = False,
 ) -> None:
-    """Run chaos on up to `at_once` live labs concurrently, for `minutes` in total.
+    """Run chaos on up to `labs_max` live labs concurrently, for `minutes` in total.
 
     Each result is added to `results` as its lab ends, so an interruption loses none. The first
     failure cancels the other runs and is the last result.
@@ -79,8 +79,8 @@ async def run_live_campaign(
     began_s: dict[int, float] = {}
     try:
         while not (results and results[-1].failure):
-            while len(pending) < at_once and (duration_s := budget.reserve(seed)):
-                note = env.note if at_once == 1 else partial(_note_with_seed, env.note, seed)
+            while len(pending) < labs_max and (duration_s := budget.reserve(seed)):
+                note = env.note if labs_max == 1 else partial(_note_with_seed, env.note, seed)
                 work = _run_seed(seed, duration_s, replace(env, note=note), is_linux=is_linux)
                 pending.add(asyncio.create_task(work))
                 began_s[seed] = time.monotonic()

@@ -38,9 +38,9 @@ def summarize(results: Sequence[ChaosResult], *, is_interrupted: bool = False) -
         verdicts.append(Verdict.INCONCLUSIVE)
     return {
         "verdict": worst_verdict(verdicts).value,
-        "lives": len(results),
+        "runs": len(results),
         "minutes": round(sum(result.duration_s for result in results) / 60, 1),
-        "deeds": dict(stats.commands.most_common()),
+        "actions": dict(stats.commands.most_common()),
         "migrations": started,
         "migrations_per_hour": _as_list(rate(started, hours)),
         "completed": _as_list(proportion(stats.outcomes[Outcome.COMPLETED.value], started)),
@@ -54,7 +54,7 @@ def summarize(results: Sequence[ChaosResult], *, is_interrupted: bool = False) -
             name: {f"p{q * 100:g}": _as_list(percentile(values, q)) for q in PERCENTILES}
             for name, values in times.items()
         },
-        "broken": [
+        "failed_runs": [
             {"seed": result.seed, "what": result.failure} for result in results if result.failure
         ],
         "inconclusive": [
@@ -90,10 +90,10 @@ def _as_list(estimate: Estimate | None) -> list[float | None] | None:
 def format_summary(data: dict[str, Any]) -> list[str]:
     """Format the result of `summarize` for a terminal."""
     commands = ", ".join(
-        f"{OLD_VERBS.get(name, name)} {count}" for name, count in data["deeds"].items()
+        f"{OLD_VERBS.get(name, name)} {count}" for name, count in data["actions"].items()
     )
     lines = [
-        f"{plural(data['lives'], 'run')}, {data['minutes']:g} min in total: {commands}",
+        f"{plural(data['runs'], 'run')}, {data['minutes']:g} min in total: {commands}",
         f"migrations  {data['migrations']}, {_format_rate(data['migrations_per_hour'])} per hour, "
         f"completed {_format_percent(data['completed'])}",
     ]
@@ -116,12 +116,12 @@ def format_summary(data: dict[str, Any]) -> list[str]:
     lines += [f"not checked: seed {gap['seed']}: {gap['what']}" for gap in gaps[:CAUSES_SHOWN]]
     if len(gaps) > CAUSES_SHOWN:
         lines.append(f"not checked: {len(gaps) - CAUSES_SHOWN} more, see --json")
-    lines += [f"failed: seed {run['seed']}: {run['what']}" for run in data["broken"]]
+    lines += [f"failed: seed {run['seed']}: {run['what']}" for run in data["failed_runs"]]
     lines += [f"inconclusive: seed {run['seed']}: {run['why']}" for run in data["inconclusive"]]
     return [
         *lines,
-        f"{data['verdict']}: {len(data['broken'])} of {plural(data['lives'], 'run')} violated an "
-        "invariant",
+        f"{data['verdict']}: {len(data['failed_runs'])} of {plural(data['runs'], 'run')} violated "
+        "an invariant",
     ]
 
 

@@ -36,15 +36,15 @@ class Evidence:
     @property
     def verdict(self) -> Verdict:
         if self.violations:
-            return Verdict.BROKEN
+            return Verdict.VIOLATED
         if self.missing or self.examined <= 0:
-            return Verdict.NOT_JUDGED
-        return Verdict.KEPT
+            return Verdict.NOT_CHECKED
+        return Verdict.HOLDS
 
     @property
     def reason(self) -> str:
         """Why the subject was not checked, or nothing if it was."""
-        if self.verdict is not Verdict.NOT_JUDGED:
+        if self.verdict is not Verdict.NOT_CHECKED:
             return ""
         return self.missing or f"there were no {self.unit} to examine"
 
@@ -85,6 +85,6 @@ def evidence_on(
 def overall_verdict(evidence: Iterable[Evidence]) -> Verdict:
     """Return the verdict on all subjects. The evidence on one never vouches for another."""
     verdicts = {each.verdict for each in evidence}
-    if Verdict.BROKEN in verdicts:
-        return Verdict.BROKEN
-    return Verdict.KEPT if verdicts == {Verdict.KEPT} else Verdict.NOT_JUDGED
+    if Verdict.VIOLATED in verdicts:
+        return Verdict.VIOLATED
+    return Verdict.HOLDS if verdicts == {Verdict.HOLDS} else Verdict.NOT_CHECKED

@@ -9,9 +9,9 @@ from lab.verify.checker.record import Access, Attempt, Guest, Line, Memory
 class Verdict(enum.Enum):
     """The verdict on one invariant. The values appear in `hvlab check --json`."""
 
-    KEPT = "kept"
-    BROKEN = "broken"
-    NOT_JUDGED = "not judged"
+    HOLDS = "holds"
+    VIOLATED = "violated"
+    NOT_CHECKED = "not-checked"
 
 
 class NotCheckable(Exception):

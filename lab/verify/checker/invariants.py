@@ -70,7 +70,7 @@ class Finding:
     @property
     def verdict(self) -> Verdict:
         verdict = overall_verdict(self.evidence)
-        return Verdict.NOT_JUDGED if self.missing and verdict is Verdict.KEPT else verdict
+        return Verdict.NOT_CHECKED if self.missing and verdict is Verdict.HOLDS else verdict
 
     @property
     def counterexamples(self) -> tuple[Counterexample, ...]:
@@ -79,7 +79,7 @@ class Finding:
     @property
     def reason(self) -> str:
         """Why it was not checked, or nothing if it was."""
-        if self.verdict is not Verdict.NOT_JUDGED:
+        if self.verdict is not Verdict.NOT_CHECKED:
             return ""
         unchecked = [each for each in self.evidence if each.reason]
         if self.missing or not unchecked:
@@ -267,7 +267,7 @@ class CheckResult:
 
     @property
     def is_violated(self) -> bool:
-        return any(finding.verdict is Verdict.BROKEN for finding in self.findings)
+        return any(finding.verdict is Verdict.VIOLATED for finding in self.findings)
 
 
 def is_pending(record: Record) -> bool:
@@ -289,7 +289,7 @@ def check_record(record: Record) -> CheckResult:
     inconclusive_reason = ""
     single_copy = findings[0]
     has_seen_guests = any(each.examined for each in single_copy.evidence)
-    if single_copy.verdict is Verdict.NOT_JUDGED and (single_copy.missing or not has_seen_guests):
+    if single_copy.verdict is Verdict.NOT_CHECKED and (single_copy.missing or not has_seen_guests):
         inconclusive_reason = f"cannot tell whether a VM ran twice: {single_copy.reason}"
     elif not record.lines_of(End):
         inconclusive_reason = "the record is truncated: it has no end line"

@@ -8,9 +8,9 @@ from lab.verify.checker.finding import Counterexample, Verdict
 from lab.verify.checker.invariants import CheckResult, Finding
 
 VERDICT_LABELS = {
-    Verdict.KEPT: "holds",
-    Verdict.BROKEN: "violated",
-    Verdict.NOT_JUDGED: "not checked",
+    Verdict.HOLDS: "holds",
+    Verdict.VIOLATED: "violated",
+    Verdict.NOT_CHECKED: "not checked",
 }
 QUOTED_CHARS_MAX = 600
 COUNTEREXAMPLES_SHOWN = 5
@@ -32,7 +32,7 @@ def format_report(result: CheckResult, text: Sequence[str]) -> Iterator[str]:
         yield "Not checked:"
         yield from (f"  {part}" for part in unchecked)
         yield ""
-    violated = [finding for finding in result.findings if finding.verdict is Verdict.BROKEN]
+    violated = [finding for finding in result.findings if finding.verdict is Verdict.VIOLATED]
     for finding in violated:
         yield from _format_counterexamples(finding, text)
     if violated:
@@ -40,7 +40,7 @@ def format_report(result: CheckResult, text: Sequence[str]) -> Iterator[str]:
     elif result.inconclusive_reason:
         yield f"Inconclusive: {result.inconclusive_reason}."
     else:
-        checked = sum(finding.verdict is Verdict.KEPT for finding in result.findings)
+        checked = sum(finding.verdict is Verdict.HOLDS for finding in result.findings)
         yield f"No violations. Invariants checked: {checked}."
 
 
@@ -96,21 +96,21 @@ def unchecked_parts(result: CheckResult, *, with_expected: bool = True) -> Itera
 
 
 def as_data(result: CheckResult, text: Sequence[str]) -> dict[str, Any]:
-    """Return the data for `--json`. `verdict` is kept, broken or inconclusive."""
-    verdict = "inconclusive" if result.inconclusive_reason else "kept"
+    """Return the data for `--json`. `verdict` is holds, violated or inconclusive."""
+    verdict = "inconclusive" if result.inconclusive_reason else "holds"
     return {
-        "verdict": "broken" if result.is_violated else verdict,
-        "doubt": result.inconclusive_reason,
+        "verdict": "violated" if result.is_violated else verdict,
+        "inconclusive_reason": result.inconclusive_reason,
         "invariants": [
             {
                 "id": finding.invariant.id,
-                "promise": finding.invariant.title,
+                "title": finding.invariant.title,
                 "verdict": finding.verdict.value,
                 "why": finding.reason,
                 "evidence": [
                     each.as_data() | {"is_expected": each.is_expected} for each in finding.evidence
                 ],
-                "contradictions": [
+                "counterexamples": [
                     {
                         "text": example.text,
                         "at_s": example.at_s,

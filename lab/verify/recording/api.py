@@ -155,7 +155,9 @@ class ApiRecorder:
         if (view := status["view"]) is None:
             return
         votes = self._votes.get(view["votes_index"])
-        line = View(at=at, view=view["number"], members=tuple(view["members"]), holds=view["holds"])
+        line = View(
+            at=at, view=view["number"], members=tuple(view["members"]), holds=view["committed"]
+        )
         if votes is not None:
             line = replace(
                 line,

@@ -63,9 +63,9 @@ class Verdict(enum.Enum):
     def of(evidence: Iterable[Evidence]) -> "Verdict":
         """Return the verdict that follows from the evidence. Without any, it is inconclusive."""
         match overall_verdict(evidence):
-            case finding.Verdict.KEPT:
+            case finding.Verdict.HOLDS:
                 return Verdict.PASS
-            case finding.Verdict.BROKEN:
+            case finding.Verdict.VIOLATED:
                 return Verdict.FAIL
         return Verdict.INCONCLUSIVE
 

@@ -146,7 +146,7 @@ def build_history(
             if each.kind == "restart"
         ),
         unobserved=find_unobserved(record),
-        isolation_waits=tuple(wait["sentence"] for wait in isolation_waits),
+        isolation_waits=tuple(wait["message"] for wait in isolation_waits),
     )
 
 

@@ -295,7 +295,7 @@ OPERATOR_COMMANDS = (
     OperatorCommand(
         "force-quorum NODE",
         lambda _, node: ForceQuorum((node,), confirmed=True),
-        lambda made: ("POST", "/quorum/force", {"nodes": list(made.nodes), "oath": True}),
+        lambda made: ("POST", "/quorum/force", {"nodes": list(made.nodes), "confirm": True}),
     ),
     OperatorCommand(
         "set NAME=NUMBER",

@@ -44,7 +44,7 @@ class ScenarioResult:
     def to_json(self) -> dict[str, Any]:
         return {
             "script": self.name,
-            "promise": self.script.description,
+            "description": self.script.description,
             "verdict": self.verdict.value,
             "seconds": round(self.seconds, 1),
             "expected": [

@@ -118,4 +118,4 @@ def _paused_s(history: History, attempt: AttemptRecord, end_s: float) -> float:
 
 
 def _round_duration_s(round_record: Round) -> float:
-    return float(round_record["seconds"] + round_record["stood_s"])
+    return float(round_record["seconds"] + round_record["stalled_s"])

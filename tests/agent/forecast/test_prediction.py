@@ -11,7 +11,7 @@ from protocol.messages import Forecast, PathEstimate, Savings, Spread
 from protocol.migration_options import (
     DEFAULT_MIGRATION_OPTIONS,
     Compress,
-    Marking,
+    DirtyClearing,
     MigrationOptions,
 )
 from protocol.names import PAGE_BYTES
@@ -40,11 +40,13 @@ def predicted_by(
     rate_bytes_per_s: float,
     policy: str = "downtime:patience=200",
     ways: PathEstimate | None = None,
-    marking: Marking = Marking.ROUND,
+    clear_dirty: DirtyClearing = DirtyClearing.ROUND,
     rounds_max: int = 10,
 ) -> Forecast:
-    travel = MigrationOptions(marking=marking, downtime_s=0.28)  # and 20 ms to resume
-    seen = Seen((), PAGES, travel, rounds_max=rounds_max, bound_rounds=30)
+    transfer_options = MigrationOptions(
+        clear_dirty=clear_dirty, downtime_s=0.28
+    )  # and 20 ms to resume
+    seen = Seen((), PAGES, transfer_options, rounds_max=rounds_max, bound_rounds=30)
     return predict(sample(rate_bytes_per_s), ways or way(), policy, BUILT_IN.find(policy), seen)
 
 
@@ -100,7 +102,8 @@ def test_worst_case_limits_follow_from_policy_round_limit() -> None:
 
 def test_peek_marking_reduces_predicted_bytes_and_blackout() -> None:
     at_start, left = (
-        predicted_by(200 * MB, marking=marking) for marking in (Marking.ROUND, Marking.PEEK)
+        predicted_by(200 * MB, clear_dirty=clear_dirty)
+        for clear_dirty in (DirtyClearing.ROUND, DirtyClearing.PEEK)
     )
 
     assert left.wire_bytes.likely < at_start.wire_bytes.likely
@@ -136,25 +139,29 @@ def test_zero_pages_and_compression_reduce_predicted_time() -> None:
     policy = BUILT_IN.find("2008r2")
 
     plain = predict(sample(MB), way(), "2008r2", policy, Seen((), PAGES))
-    packed = predict(sample(MB, zero_share=0.5, packed_share=0.4), way(), "2008r2", policy, seen)
+    packed = predict(
+        sample(MB, zero_share=0.5, compressed_share=0.4), way(), "2008r2", policy, seen
+    )
 
     assert packed.total_s.likely == pytest.approx(plain.total_s.likely * 0.2, rel=0.1)
 
 
 def with_savings(**spreads: Spread | None) -> PathEstimate:
-    known = {"kept_share": NONE, "packed_share": None, "delta_share": ALL, "page_s": NONE}
+    known = {"cached_share": NONE, "compressed_share": None, "delta_share": ALL, "page_s": NONE}
     return replace(way(), savings=Savings(**{**known, **spreads}))  # type: ignore[arg-type]
 
 
 def by_2008r2(
-    ways: PathEstimate, rate_mb_per_s: int = 1, travel: MigrationOptions = DEFAULT_MIGRATION_OPTIONS
+    ways: PathEstimate,
+    rate_mb_per_s: int = 1,
+    transfer_options: MigrationOptions = DEFAULT_MIGRATION_OPTIONS,
 ) -> Forecast:
-    policy, seen = BUILT_IN.find("2008r2"), Seen((), PAGES, travel)
+    policy, seen = BUILT_IN.find("2008r2"), Seen((), PAGES, transfer_options)
     return predict(sample(rate_mb_per_s * MB), ways, "2008r2", policy, seen)
 
 
 def test_pages_cached_on_target_reduce_predicted_bytes_and_time() -> None:
-    known = with_savings(kept_share=Spread(0.9, 0.0, 0.95))
+    known = with_savings(cached_share=Spread(0.9, 0.0, 0.95))
 
     plain, prediction = by_2008r2(way()), by_2008r2(known)
 
@@ -165,12 +172,15 @@ def test_pages_cached_on_target_reduce_predicted_bytes_and_time() -> None:
 
 
 def test_deltas_shrink_every_round_but_the_first() -> None:
-    known, travel = (
+    known, transfer_options = (
         with_savings(delta_share=Spread(0.1, 0.08, 1.0)),
-        MigrationOptions(marking=Marking.ROUND),
+        MigrationOptions(clear_dirty=DirtyClearing.ROUND),
     )
 
-    plain, prediction = by_2008r2(way(), 200, travel), by_2008r2(known, 200, travel)
+    plain, prediction = (
+        by_2008r2(way(), 200, transfer_options),
+        by_2008r2(known, 200, transfer_options),
+    )
 
     first = PAGES * PAGE_BYTES
     later = prediction.wire_bytes.likely - first
@@ -180,9 +190,9 @@ def test_deltas_shrink_every_round_but_the_first() -> None:
 
 
 def test_historical_compression_ratio_overrides_sampled_ratio() -> None:
-    known = with_savings(packed_share=Spread(0.25, 0.2, 0.3))
+    known = with_savings(compressed_share=Spread(0.25, 0.2, 0.3))
 
-    prediction = by_2008r2(known, travel=MigrationOptions(compress=Compress.ZSTD))
+    prediction = by_2008r2(known, transfer_options=MigrationOptions(compress=Compress.ZSTD))
 
     assert prediction.wire_bytes.likely == pytest.approx(0.25 * PAGES * PAGE_BYTES, rel=0.05)
     assert prediction.wire_bytes.least < 0.21 * PAGES * PAGE_BYTES
@@ -192,7 +202,7 @@ def test_historical_compression_ratio_overrides_sampled_ratio() -> None:
 def test_cached_pages_still_cost_per_page_time() -> None:
     look_s = Spread(1e-5, 1e-5, 1e-5)
 
-    prediction = by_2008r2(with_savings(kept_share=Spread(1.0, 1.0, 1.0), page_s=look_s))
+    prediction = by_2008r2(with_savings(cached_share=Spread(1.0, 1.0, 1.0), page_s=look_s))
 
     assert prediction.total_s.likely == pytest.approx(PAGES * 1e-5, rel=0.1)
 
@@ -200,7 +210,7 @@ def test_cached_pages_still_cost_per_page_time() -> None:
 def test_bounds_hold_with_savings_too() -> None:
     look_s = Spread(4e-6, 1e-6, 2e-5)
     known = with_savings(
-        kept_share=Spread(0.5, 0.0, 1.0), delta_share=Spread(0.5, 0.02, 1.0), page_s=look_s
+        cached_share=Spread(0.5, 0.0, 1.0), delta_share=Spread(0.5, 0.02, 1.0), page_s=look_s
     )
     for policy in sorted(BUILT_IN.known):
         prediction = predicted_by(200 * MB, policy, known)
@@ -215,7 +225,7 @@ def test_bounds_hold_with_savings_too() -> None:
 
 def test_slow_compression_limits_predicted_throughput() -> None:
     seen = Seen((), PAGES, MigrationOptions(compress=Compress.ZSTD))
-    slow = sample(MB, packed_share=0.5, packed_bytes_per_s=20.0 * MB)
+    slow = sample(MB, compressed_share=0.5, packed_bytes_per_s=20.0 * MB)
 
     prediction = predict(slow, way(), "2008r2", BUILT_IN.find("2008r2"), seen)
 
@@ -244,7 +254,9 @@ def test_prediction_with_failing_policy_is_refused() -> None:
 
 def test_scan_by_comparison_adds_to_the_blackout_and_takes_from_the_downtime_target() -> None:
     def forecast(compare_s: float, downtime_s: float) -> Forecast:
-        seen = Seen((), PAGES, MigrationOptions(marking=Marking.SENT, downtime_s=downtime_s))
+        seen = Seen(
+            (), PAGES, MigrationOptions(clear_dirty=DirtyClearing.SENT, downtime_s=downtime_s)
+        )
         guest = sample(30 * MB, compare_s=compare_s)
         return predict(guest, way(), "downtime", BUILT_IN.find("downtime"), seen)
 

@@ -7,7 +7,7 @@ import numpy as np
 import numpy.typing as npt
 
 from protocol.messages import Spread, Window
-from protocol.migration_options import Marking
+from protocol.migration_options import DirtyClearing
 from protocol.names import PAGE_BYTES
 
 SAMPLED_S = (0.001, 0.003, 0.01, 0.03, 0.1, 0.3, 1.0)
@@ -62,7 +62,7 @@ def passes(
     guest: Guest,
     memory_pages: int,
     page_s: float,
-    marking: Marking,
+    clear_dirty: DirtyClearing,
     rounds: int,
     seed: int = 1,
 ) -> list[tuple[int, float, int]]:
@@ -74,12 +74,12 @@ def passes(
     steps = 400
     for _ in range(rounds):
         queue = np.flatnonzero(dirty)
-        if marking is not Marking.SENT:
+        if clear_dirty is not DirtyClearing.SENT:
             dirty[:] = False
         began, sent = now, 0
         for part in np.array_split(queue, min(steps, max(1, len(queue)))):
-            goes = part if marking is not Marking.PEEK else part[~dirty[part]]
-            if marking is Marking.SENT:
+            goes = part if clear_dirty is not DirtyClearing.PEEK else part[~dirty[part]]
+            if clear_dirty is DirtyClearing.SENT:
                 dirty[part] = False
             sent += len(goes)
             end = now + len(goes) * page_s

@@ -191,10 +191,10 @@ def connect_order(there: Machine, attempt: AttemptId = A, epoch: Epoch = E) -> C
 def encrypted(reserve: Reserve, connect: Connect, here: Machine, there: Machine) -> Orders:
     """Return the orders with encryption on and each peer's certificate set."""
     skip_without("openssl", "openssl")
-    travel = replace(connect.options, encrypted=True)
+    transfer_options = replace(connect.options, encrypted=True)
     return (
         replace(reserve, certificate=here.credentials.certificate),
-        replace(connect, certificate=there.credentials.certificate, options=travel),
+        replace(connect, certificate=there.credentials.certificate, options=transfer_options),
     )
 
 

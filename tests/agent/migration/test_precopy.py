@@ -357,7 +357,7 @@ class BreaksFirst(Breaks):
     name = "lab.breaks-first"
 
     def first(self, seen: Seen) -> Another:
-        raise KeyError("travel")
+        raise KeyError("transfer_options")
 
 
 def test_policy_exception_aborts_attempt_and_releases_throttle() -> None:
@@ -493,7 +493,7 @@ def test_round_record_reports_reconnects_and_counters_reset_for_next_round() -> 
     assert isinstance(action, SendToCoordinator)
     assert isinstance(action.message, Progress)
     record = action.message.round
-    assert record == replace(MUCH, resumed=2, stood_s=1.0, resumed_over=CSV)
+    assert record == replace(MUCH, resumed=2, stalled_s=1.0, resumed_over=CSV)
     assert isinstance(state, Copying)
     assert (state.precopy.reconnects, state.precopy.stalled_s) == (0, 0.0)
 

@@ -5,7 +5,7 @@ import socket
 
 from agent.memory.image_cache import table_bytes
 from agent.memory.page_runs import all_pages
-from agent.migration.io.kept_pages import TABLE_TIMEOUT_S, receive_hashes
+from agent.migration.io.cached_pages import TABLE_TIMEOUT_S, receive_hashes
 
 
 async def test_hashes_that_keep_arriving_do_not_time_out():

@@ -7,7 +7,7 @@ import numpy as np
 
 from agent.policies import Another, Decision, Failed, Policy, Seen, ask
 from protocol.messages import RoundRecord
-from protocol.migration_options import DEFAULT_MIGRATION_OPTIONS, Marking, MigrationOptions
+from protocol.migration_options import DEFAULT_MIGRATION_OPTIONS, DirtyClearing, MigrationOptions
 from protocol.names import PAGE_BYTES
 
 
@@ -55,7 +55,7 @@ def migrate(
     guest: Guest,
     wire_bytes_per_s: float,
     *,
-    travel: MigrationOptions = DEFAULT_MIGRATION_OPTIONS,
+    transfer_options: MigrationOptions = DEFAULT_MIGRATION_OPTIONS,
     seed: int = 1,
     rounds_max: int = 500,
     **seen: float,
@@ -65,7 +65,7 @@ def migrate(
     rounds: tuple[RoundRecord, ...] = ()
     asked: tuple[Another, ...] = ()
     todo = np.arange(guest.pages)
-    first = Seen(rounds, guest.pages, travel)
+    first = Seen(rounds, guest.pages, transfer_options)
     for number in range(rounds_max):
         known = dataclasses.replace(first, rounds=rounds, **seen)  # type: ignore[arg-type]
         decision = ask(policy, known)
@@ -74,7 +74,9 @@ def migrate(
         asked += (decision,)
         rate = min(wire_bytes_per_s, decision.rate_bytes_per_s or wire_bytes_per_s)
         seconds = len(todo) * PAGE_BYTES / rate
-        written = _written(guest, decision.throttle, seconds, todo, travel.marking, random)
+        written = _written(
+            guest, decision.throttle, seconds, todo, transfer_options.clear_dirty, random
+        )
         rounds += (
             RoundRecord(
                 number,
@@ -95,13 +97,13 @@ def _written(
     throttle: float,
     seconds: float,
     todo: "np.ndarray[tuple[int], np.dtype[np.int64]]",
-    marking: Marking,
+    clear_dirty: DirtyClearing,
     random: np.random.Generator,
 ) -> "np.ndarray[tuple[int], np.dtype[np.int64]]":
     """The pages that are dirty when the round is over, in a random order."""
     count = int(guest.dirty_bytes_per_s * (1 - throttle) * seconds / PAGE_BYTES + random.random())
     pages = random.integers(guest.set_pages, size=count)
-    if marking is Marking.SENT:
+    if clear_dirty is DirtyClearing.SENT:
         # What is written before its page is sent goes along; the rest makes it dirty again.
         sent_at = np.full(guest.pages, -1.0)
         sent_at[todo] = np.arange(len(todo)) / max(len(todo), 1)

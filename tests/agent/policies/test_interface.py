@@ -25,7 +25,7 @@ def test_zero_pages_do_not_make_the_network_look_fast() -> None:
 
 
 def test_cached_pages_do_not_inflate_throughput_estimate() -> None:
-    kept = replace(a_round(0, 10_000, left=0), kept_pages=9_000)
+    kept = replace(a_round(0, 10_000, left=0), cached_pages=9_000)
 
     assert seen(kept).pages_in(1.0) == 1_000
 
@@ -38,7 +38,9 @@ def test_a_round_without_pages_says_nothing_about_the_speed() -> None:
 
 
 def test_throughput_estimate_is_capped_by_rate_limit() -> None:
-    burst = replace(seen(a_round(1, 1_000, left=900, seconds=0.001)), travel=limited(4096 * 500))
+    burst = replace(
+        seen(a_round(1, 1_000, left=900, seconds=0.001)), transfer_options=limited(4096 * 500)
+    )
 
     assert burst.pages_in(1.0) == 500
 
@@ -46,7 +48,7 @@ def test_throughput_estimate_is_capped_by_rate_limit() -> None:
 def test_rate_limit_counts_wire_bytes_so_compression_raises_page_rate() -> None:
     packed = replace(a_round(1, 1_000, left=900, seconds=0.1), wire_bytes=1_000 * 1024)
 
-    assert replace(seen(packed), travel=limited(4096 * 500)).pages_in(1.0) == 2_000
+    assert replace(seen(packed), transfer_options=limited(4096 * 500)).pages_in(1.0) == 2_000
 
 
 def limited(rate_bytes_per_s: int) -> MigrationOptions:
@@ -72,7 +74,7 @@ def test_requested_downtime_overrides_node_default() -> None:
     usual = Seen((), 1, pause_max_s=0.05)
 
     assert usual.downtime_s == 0.05
-    assert replace(usual, travel=MigrationOptions(downtime_s=0.3)).downtime_s == 0.3
+    assert replace(usual, transfer_options=MigrationOptions(downtime_s=0.3)).downtime_s == 0.3
 
 
 def test_copy_time_excludes_round_0() -> None:

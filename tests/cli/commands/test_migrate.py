@@ -17,8 +17,8 @@ ASKED = "POST /vms/sql01/migrate"
     [
         (["--streams", "2", "--stripe"], {"streams": 2, "stripe": True}),
         (["--compress", "zstd", "--level", "9"], {"compress": "zstd", "level": 9}),
-        (["--delta", "64MiB", "--kept"], {"delta": 64 << 20, "kept": True}),
-        (["--no-checksum", "--marking", "peek"], {"checksum": False, "marking": "peek"}),
+        (["--delta", "64MiB", "--reuse"], {"delta": 64 << 20, "reuse": True}),
+        (["--no-checksum", "--clear-dirty", "peek"], {"checksum": False, "clear_dirty": "peek"}),
         (["--encrypt"], {"encrypt": True}),
         (["--rate", "118MB/s", "--downtime", "20ms"], {"rate": 118_000_000, "downtime": 0.02}),
         (["--queue"], {"priority": "medium"}),
@@ -91,12 +91,9 @@ def test_network_set_rate_limits_migrations(api: FakeApi) -> None:
 @pytest.mark.parametrize(
     ("flags", "field", "value"),
     [
-        (["--reuse"], "kept", True),
-        (["--kept"], "kept", True),
-        (["--no-reuse"], "kept", False),
-        (["--no-kept"], "kept", False),
-        (["--clear-dirty", "sent"], "marking", "sent"),
-        (["--marking", "sent"], "marking", "sent"),
+        (["--reuse"], "reuse", True),
+        (["--no-reuse"], "reuse", False),
+        (["--clear-dirty", "sent"], "clear_dirty", "sent"),
     ],
 )
 def test_both_spellings_of_a_flag_set_the_same_field(api, flags, field, value):

@@ -131,7 +131,7 @@ def test_force_proceeds_with_the_confirmation_option(api: FakeApi, args: list[st
     api.respond("POST /quorum/force", (200, quorum(forced=True)))
 
     assert call(api.url, "quorum", "force", "node1", "node2", *args).code == EXIT_OK
-    assert api.bodies("POST /quorum/force") == [{"nodes": ["node1", "node2"], "oath": True}]
+    assert api.bodies("POST /quorum/force") == [{"nodes": ["node1", "node2"], "confirm": True}]
 
 
 def test_force_prompts_for_confirmation(api: FakeApi) -> None:
@@ -166,5 +166,5 @@ def test_force_without_confirmation_sends_no_request(
 def test_force_with_json_never_prompts(api: FakeApi) -> None:
     result = call(api.url, "quorum", "force", "node1", "--json", types=QUORUM_PHRASE)
 
-    assert (result.code, result.data["error"]["code"]) == (EXIT_USAGE, "bad-words")
+    assert (result.code, result.data["error"]["code"]) == (EXIT_USAGE, "usage-error")
     assert api.asked == []

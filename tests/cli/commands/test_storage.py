@@ -160,7 +160,7 @@ def test_disk_force_proceeds_with_the_confirmation_option(api: FakeApi, args: li
     api.respond("POST /disks/Cluster Disk 1/force", (200, DISK))
 
     assert call(api.url, "disk", "force", "Cluster Disk 1", *args).code == EXIT_OK
-    assert api.bodies("POST /disks/Cluster Disk 1/force") == [{"oath": True}]
+    assert api.bodies("POST /disks/Cluster Disk 1/force") == [{"confirm": True}]
 
 
 @pytest.mark.parametrize(

@@ -18,7 +18,7 @@ TEST = {
 LISTED: dict[str, Any] = {
     **{"validation": 3, "report": "Test-Cluster on 2026.03.01 At 12.00.00", "state": "Completed"},
     **{"doing": "", "nodes": ["node1", "node2"], "begun_at": 10.0, "ended_at": 12.5},
-    **{"result": "ClusterConditionallyApproved", "sentence": "Look at the warnings first."},
+    **{"result": "ClusterConditionallyApproved", "message": "Look at the warnings first."},
     **{"categories": [{"category": "Network", "result": "Warning"}], "total": 1, "tested": 1},
 }
 ROW = {**LISTED, "tests": [TEST]}
@@ -77,7 +77,7 @@ def test_inconclusive_validation_exits_4_and_is_not_called_unapproved(validated:
     result = call(validated.url, "validate")
 
     assert result.code == EXIT_INCONCLUSIVE
-    assert f"Inconclusive: {row['sentence']}" in result.out
+    assert f"Inconclusive: {row['message']}" in result.out
 
 
 def test_tests_and_earlier_validations_are_listed_and_shown_again(validated: FakeApi) -> None:

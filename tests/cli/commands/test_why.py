@@ -11,7 +11,7 @@ from tests.cli.invocation import call
 
 def cause(share: float | None, sentence: str, *evidence: dict[str, Any]) -> dict[str, Any]:
     seconds = None if share is None else share * 10
-    fields = {"code": "c", "sentence": sentence, "seconds": seconds, "share": share}
+    fields = {"code": "c", "message": sentence, "seconds": seconds, "share": share}
     return {**fields, "evidence": list(evidence)}
 
 
@@ -19,18 +19,18 @@ REMOVED = {"text": "Node node1 was removed.", "at": 1700000000.0, "event": 1135}
 WHY = {
     "vm": "sql01",
     "attempt": 7,
-    "sentence": "Migration 7 of sql01 from node1 to node2 failed; an operator asked for it.",
+    "message": "Migration 7 of sql01 from node1 to node2 failed; an operator asked for it.",
     "answers": [
         {
             "about": "outcome",
-            "sentence": "It failed.",
+            "message": "It failed.",
             "seconds": None,
             "causes": [cause(None, "The target was lost.", REMOVED)],
             "unrecorded": [],
         },
         {
             "about": "total",
-            "sentence": "It took 10.0 s.",
+            "message": "It took 10.0 s.",
             "seconds": 10.0,
             "causes": [
                 cause(0.9, "The guest went on writing."),
@@ -60,7 +60,7 @@ def test_output_shows_shares_times_and_evidence_and_merges_small_causes(api: Fak
 
     lines = call(api.url, "why", "7").out.splitlines()
 
-    assert lines[0] == WHY["sentence"]
+    assert lines[0] == WHY["message"]
     assert lines[2:4] == ["It failed.", "  The target was lost."]
     assert lines[4].endswith(":20.000 Node node1 was removed. (1135)")
     assert lines[6:] == [

@@ -30,14 +30,14 @@ ESTIMATE = {
     "basis": "the last 2 migrations between node1 and node2",
     "wire_bytes_per_s": {"likely": 110 * 2**20, "least": 100 * 2**20, "most": 120 * 2**20},
     "zero_share": 0.25,
-    "packed_share": 0.5,
+    "compressed_share": 0.5,
     "curve": [{"seconds": 0.1, "bytes": 2**22, "least_bytes": 2**21, "most_bytes": 2**23}],
     "cost_s": 0.01,
     "policies": [FORECAST],
 }
 DRAIN = {
     "node": "node1",
-    "at_once": 1,
+    "concurrent_migrations": 1,
     "order": ["sql01"],
     "vms": [{"vm": "sql01", "target": "node2", **FORECAST}],
     "stay": [{"vm": "web01", "reason": "It is local."}],
@@ -85,7 +85,7 @@ def test_estimate_options_are_sent_in_bytes_and_seconds(api: FakeApi) -> None:
         "10s",
         "--streams",
         "2",
-        "--marking",
+        "--clear-dirty",
         "round",
         "--json",
     )
@@ -98,31 +98,32 @@ def test_estimate_options_are_sent_in_bytes_and_seconds(api: FakeApi) -> None:
             "downtime": 0.02,
             "window": 10.0,
             "streams": 2,
-            "marking": "round",
+            "clear_dirty": "round",
         }
     ]
 
 
 @pytest.mark.parametrize(
-    ("status", "code", "sentence"),
+    ("status", "code", "message"),
     [
         (404, "unknown-vm", "There is no VM 'sql01': name one that exists."),
         (409, "vm-off", "VM sql01 is Offline: nothing is written. Start it first."),
     ],
 )
 def test_api_refusal_is_a_one_line_error(
-    api: FakeApi, status: int, code: str, sentence: str
+    api: FakeApi, status: int, code: str, message: str
 ) -> None:
-    api.respond(WHERE, (status, error(code, sentence)))
+    api.respond(WHERE, (status, error(code, message)))
 
     result = call(api.url, "estimate", "sql01")
 
     assert result.code == EXIT_FAILED
-    assert result.err.endswith(f"hvlab: {sentence}\n")
+    assert result.err.endswith(f"hvlab: {message}\n")
 
 
 @pytest.mark.parametrize(
-    "args", [["--window", "soon"], ["--rate", "fast"], ["--marking", "never"], ["--streams", "99"]]
+    "args",
+    [["--window", "soon"], ["--rate", "fast"], ["--clear-dirty", "never"], ["--streams", "99"]],
 )
 def test_invalid_arguments_send_no_request(api: FakeApi, args: list[str]) -> None:
     result = call(api.url, "estimate", "sql01", *args)
@@ -188,7 +189,7 @@ def test_migration_record_shows_the_prediction_only_when_asked(api: FakeApi) -> 
         **RECORD,
         "ended_at": 5.0,
         "predicted": predicted,
-        "explained": {"sentence": "As predicted."},
+        "explained": {"message": "As predicted."},
     }
     api.respond("POST /vms/sql01/migrate", (202, {"attempt": 7}))
     api.respond("GET /attempts/7", (200, record))

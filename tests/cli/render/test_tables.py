@@ -69,7 +69,7 @@ def test_status_shows_witness_forced_quorum_standbys_and_waiting_vms() -> None:
             "witness": {"name": "W", "kind": "Disk", "state": "Held", "holder": "node1"},
         },
         "waiting": "There is no quorum: start more nodes.",
-        "isolation_waits": [{"sentence": "VM web01 waits: 9 s left."}],
+        "isolation_waits": [{"message": "VM web01 waits: 9 s left."}],
         "waits": [{"group": "sql01", "reason": "no node has the memory."}],
         **{"nodes": [], "networks": [], "groups": [], "volumes": []},
     }

@@ -40,4 +40,4 @@ def test_record_with_a_rename_and_moved_disks_is_judged(release, tmp_path):
     unpack_files(tmp_path, RECORD, release=release)
 
     with batch(tmp_path) as cli:
-        assert cli.run(f"check {RECORD}")["verdict"] == "kept"
+        assert cli.run(f"check {RECORD}")["verdict"] == "holds"

@@ -136,10 +136,10 @@ def test_record_is_judged(release, tmp_path):
         report = cli.run("check record.jsonl")
 
     verdicts = {invariant["id"]: invariant["verdict"] for invariant in report["invariants"]}
-    assert report["verdict"] == "kept"
-    assert [verdicts[name] for name in ("I1", "I2", "I3")] == ["kept"] * 3
+    assert report["verdict"] == "holds"
+    assert [verdicts[name] for name in ("I1", "I2", "I3")] == ["holds"] * 3
     # Earlier releases did not read the last writes back.
-    assert verdicts["I4"] == ("kept" if release in SINCE_0_7 else "not judged")
+    assert verdicts["I4"] == ("holds" if release in SINCE_0_7 else "not-checked")
 
 
 @needs_linux_guest
@@ -185,7 +185,7 @@ def _as_stored(row):
 def _check_records(cli, before):
     for line in ("migrations", "events --after 0"):
         # That sentence is not stored. It is a message, written anew for each answer.
-        stored = (leaf for leaf in leaves(before[line]) if ".explained.sentence = " not in leaf)
+        stored = (leaf for leaf in leaves(before[line]) if ".explained.message = " not in leaf)
         rows = cli.run(line)
         assert_kept(stored, leaves([_as_stored(row) for row in rows]))
 

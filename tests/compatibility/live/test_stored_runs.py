@@ -72,8 +72,8 @@ def test_live_record_with_disk_accesses_is_judged(release, before, tmp_path):
         report = cli.run("check live-record.jsonl")
 
     assert_kept(key_paths(before["check live-record.jsonl"]), key_paths(report))
-    kept = {row["id"] for row in report["invariants"] if row["verdict"] == "kept"}
-    assert report["verdict"] == "kept"
+    kept = {row["id"] for row in report["invariants"] if row["verdict"] == "holds"}
+    assert report["verdict"] == "holds"
     assert kept >= {"I1", "I2", "I5", "I9"}
     # Nothing has read the last writes, but the restarted ledger has read the others.
     (writes,) = (row for row in report["invariants"] if row["id"] == "I4")
@@ -87,7 +87,7 @@ def test_saved_chaos_schedule_is_replayed(release, tmp_path, failure_logs):
 
     report = report_of(tmp_path, f"chaos --replay {CHAOS_SCHEDULE} --fabric loopback --tries 0")
 
-    assert report["broken"] == []  # a busy machine makes the run inconclusive
-    assert report["lives"] == 1
+    assert report["violated"] == []  # a busy machine makes the run inconclusive
+    assert report["runs"] == 1
     if report["verdict"] == "pass":
         assert report["migrations"] > 0

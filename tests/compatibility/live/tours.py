@@ -408,7 +408,7 @@ def _migration_in_progress(cli, api):
             headers = {"Content-Type": "application/json"}
             get(urllib.request.Request(f"{api}/api/v1/vms/{vm}/migrate", body, headers)).close()
         _events(cli, stream, {"progress"})
-    cli.until("status", lambda _: _states(api) >= {"Travelling", "Queued", "Closed"})
+    cli.until("status", lambda _: _states(api) >= {"Transferring", "Queued", "Closed"})
     _metrics(cli, api)
 
 

@@ -122,7 +122,7 @@ def test_prediction_is_marked_by_its_difference_and_not_by_its_range():
     errors = {"total_s": 3.41, "blackout_s": 0.0, "wire_bytes": 0.016, "rounds": 2e9}
     attempt = record("completed") | {
         "predicted": {**figures, "bounds": dict.fromkeys(figures, (0, 9, 9))},
-        "explained": {"errors": errors, "outside": ["wire_bytes"], "sentence": ""},
+        "explained": {"errors": errors, "outside": ["wire_bytes"], "message": ""},
     }
 
     rows = report.render_details(attempt, None, None).split("<tr")

@@ -64,7 +64,7 @@ def test_new_leader_exceeds_every_reported_term_and_view() -> None:
     view = second.core.snapshot().view
     assert view is not None
     assert view["number"] > 17
-    assert view["holds"]
+    assert view["committed"]
 
 
 def test_new_leader_raises_stored_epoch_above_reported_one() -> None:

@@ -45,7 +45,7 @@ def test_an_attempt_that_still_copies_goes_on_after_a_restart() -> None:
     world.ask(MOVE)
     second = handed_over(world)
     second.after(1)
-    assert second.attempt(1)["state"] == "Travelling"
+    assert second.attempt(1)["state"] == "Transferring"
 
     second["a"].request_commit(second["a"].sources[1])
     second.drain()

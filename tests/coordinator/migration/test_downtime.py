@@ -23,7 +23,7 @@ def attempt(last_pages_s, commit_s=0.002, downtime_s=0.02, policy="downtime", **
         asked_at=0.0,
         decision=Decision.COMMITTED,
         network="lan",
-        travel=MigrationOptions(downtime_s=downtime_s),
+        transfer_options=MigrationOptions(downtime_s=downtime_s),
         rounds=(RoundRecord(1, 256, 0, 1 << 20, last_pages_s, 0, **last_round),),
         parts=(("pause", 0.001), ("last pages", last_pages_s), ("commit", commit_s)),
     )
@@ -53,7 +53,7 @@ def test_miss_names_its_target_and_its_largest_cause(row, cause, figure):
 
     assert missed["target_s"] == 0.02
     assert missed["cause"] == cause
-    assert figure in missed["sentence"]
+    assert figure in missed["message"]
 
 
 def test_blackout_within_the_target_is_no_miss():

@@ -88,7 +88,7 @@ def test_estimate_is_refused_if_source_is_disconnected() -> None:
     [
         ({"target": A}, "same-node"),
         ({"policy": "wish"}, "unknown-policy"),
-        ({"options": (("streams", 99),)}, "bad-travel"),
+        ({"options": (("streams", 99),)}, "bad-transfer-options"),
     ],
 )
 def test_estimate_with_invalid_target_policy_or_options_is_refused(
@@ -177,7 +177,7 @@ def test_drain_estimate_covers_vms_in_order_and_sums_their_times() -> None:
     assert body["order"] == ["sql01", "web01"]
     assert {row["target"] for row in body["vms"]} <= {"b", "c"}
     assert body["total_s"]["likely"] == pytest.approx(2 * FORECAST.total_s.likely)
-    assert (body["at_once"], body["stay"]) == (1, [])
+    assert (body["concurrent_migrations"], body["stay"]) == (1, [])
 
 
 def test_drain_estimate_reports_unsampled_vm_and_covers_the_rest() -> None:

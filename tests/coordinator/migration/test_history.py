@@ -15,7 +15,7 @@ from coordinator.migration.history import (
 )
 from coordinator.store.rows import vm_key
 from protocol.messages import PathEstimate, Spread, Window
-from protocol.migration_options import Compress, Marking, MigrationOptions
+from protocol.migration_options import Compress, DirtyClearing, MigrationOptions
 from protocol.names import AttemptId, LinuxGuest, NetworkName, VmName
 from tests.coordinator.migration.samples import PREDICTION, WINDOWS, completed
 from tests.coordinator.plan_harness import SQL, A, B, C, PlanHarness
@@ -24,8 +24,8 @@ MEMORY = 64 << 20
 LIMIT = 118_000_000
 
 
-def ahead(harness: PlanHarness, travel: MigrationOptions | None = None) -> PathEstimate:
-    return estimate_path(harness.state, A, B, MEMORY, travel or MigrationOptions())
+def ahead(harness: PlanHarness, transfer_options: MigrationOptions | None = None) -> PathEstimate:
+    return estimate_path(harness.state, A, B, MEMORY, transfer_options or MigrationOptions())
 
 
 def test_path_estimate_without_history_uses_defaults() -> None:
@@ -90,7 +90,9 @@ def test_rate_limit_below_link_speed_caps_throughput_estimate() -> None:
 
 def test_rate_limited_history_gives_only_lower_bound_on_link_speed() -> None:
     harness = PlanHarness()
-    completed(harness, 1, speed=0.95 * LIMIT, travel=MigrationOptions(rate_bytes_per_s=LIMIT))
+    completed(
+        harness, 1, speed=0.95 * LIMIT, transfer_options=MigrationOptions(rate_bytes_per_s=LIMIT)
+    )
 
     free, held = ahead(harness), ahead(harness, MigrationOptions(rate_bytes_per_s=LIMIT))
 
@@ -111,7 +113,7 @@ def test_rate_limit_above_link_speed_leaves_likely_throughput_unchanged() -> Non
 def test_compressed_and_uncompressed_history_are_kept_apart() -> None:
     harness = PlanHarness()
     completed(harness, 1, speed=100e6)
-    completed(harness, 2, speed=30e6, travel=MigrationOptions(compress=Compress.ZSTD))
+    completed(harness, 2, speed=30e6, transfer_options=MigrationOptions(compress=Compress.ZSTD))
 
     assert ahead(harness).wire_bytes_per_s.likely == pytest.approx(100e6)
     packed = ahead(harness, MigrationOptions(compress=Compress.ZSTD))
@@ -124,7 +126,7 @@ def test_encrypted_and_unencrypted_history_are_kept_apart() -> None:
     encrypted = MigrationOptions(encrypted=True)
     assert ahead(harness, encrypted).wire_bytes_per_s == DEFAULT_ENCRYPTED_THROUGHPUT
 
-    completed(harness, 2, speed=200e6, travel=encrypted)
+    completed(harness, 2, speed=200e6, transfer_options=encrypted)
 
     assert ahead(harness, encrypted).wire_bytes_per_s.likely == pytest.approx(200e6)
     assert ahead(harness).wire_bytes_per_s.likely == pytest.approx(900e6)
@@ -186,7 +188,12 @@ def test_first_round_of_last_migration_becomes_a_write_sample() -> None:
 
 def test_first_round_is_no_write_sample_if_dirty_bits_clear_on_send() -> None:
     harness = PlanHarness()
-    completed(harness, 1, predicted=PREDICTION, travel=MigrationOptions(marking=Marking.SENT))
+    completed(
+        harness,
+        1,
+        predicted=PREDICTION,
+        transfer_options=MigrationOptions(clear_dirty=DirtyClearing.SENT),
+    )
 
     assert previous_write_samples(harness.state, SQL) == WINDOWS
 
@@ -195,7 +202,10 @@ def test_one_slow_rate_limited_migration_lowers_only_the_lower_bound() -> None:
     harness = PlanHarness()
     for number, share in enumerate((0.99, 0.7, 0.98), start=1):
         completed(
-            harness, number, speed=share * LIMIT, travel=MigrationOptions(rate_bytes_per_s=LIMIT)
+            harness,
+            number,
+            speed=share * LIMIT,
+            transfer_options=MigrationOptions(rate_bytes_per_s=LIMIT),
         )
 
     way = ahead(harness, MigrationOptions(rate_bytes_per_s=LIMIT))

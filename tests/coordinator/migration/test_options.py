@@ -16,7 +16,7 @@ from coordinator.store.rows import CLUSTER
 from protocol.migration_options import (
     DEFAULT_MIGRATION_OPTIONS,
     Compress,
-    Marking,
+    DirtyClearing,
     MigrationOptions,
 )
 from protocol.names import AttemptId, NetworkName, NodeName, Outcome, Verify
@@ -71,9 +71,9 @@ def test_cluster_properties_set_default_migration_options() -> None:
         encrypted=True,
     )
     chosen = options.with_overrides(
-        harness.state.cache, (("streams", 2), ("marking", Marking.SENT))
+        harness.state.cache, (("streams", 2), ("clear_dirty", DirtyClearing.SENT))
     )
-    assert chosen == replace(usual, streams=2, marking=Marking.SENT)
+    assert chosen == replace(usual, streams=2, clear_dirty=DirtyClearing.SENT)
 
 
 @pytest.mark.parametrize(
@@ -103,8 +103,8 @@ def test_migration_rate_is_lowest_of_own_source_and_target_limits() -> None:
     harness.node("b", migration_rate_bytes_per_s=50 * MB)
 
     def rate(own: int, *nodes: NodeName) -> int:
-        travel = MigrationOptions(rate_bytes_per_s=own)
-        return options.apply_node_limits(harness.state, travel, *nodes).rate_bytes_per_s
+        transfer_options = MigrationOptions(rate_bytes_per_s=own)
+        return options.apply_node_limits(harness.state, transfer_options, *nodes).rate_bytes_per_s
 
     assert rate(0, A, B) == 50 * MB
     assert rate(20 * MB, A, B) == 20 * MB
@@ -138,7 +138,7 @@ def test_an_attempt_keeps_the_rates_of_the_moment_when_it_began() -> None:
 
     harness.node("a", migration_rate_bytes_per_s=1 * MB)
     row = harness.state.cache.attempts[FIRST]
-    assert row.travel == MigrationOptions(streams=2, rate_bytes_per_s=80 * MB)
+    assert row.transfer_options == MigrationOptions(streams=2, rate_bytes_per_s=80 * MB)
     assert row.rates == (("migration", 60 * MB),)
 
 
@@ -159,10 +159,10 @@ def test_invalid_option_is_refused_and_recorded(choice: tuple[str, object], frag
     )
 
     assert isinstance(write_set.answer, Declined)
-    assert (write_set.answer.status, write_set.answer.code) == (422, "bad-travel")
+    assert (write_set.answer.status, write_set.answer.code) == (422, "bad-transfer-options")
     assert fragment in write_set.answer.message
     row = harness.state.cache.attempts[FIRST]
-    assert (row.outcome, row.travel) == (Outcome.REFUSED, DEFAULT_MIGRATION_OPTIONS)
+    assert (row.outcome, row.transfer_options) == (Outcome.REFUSED, DEFAULT_MIGRATION_OPTIONS)
 
 
 def test_zero_removes_network_rate_limit() -> None:

@@ -108,8 +108,11 @@ def test_migrate_is_sent_to_source_only_after_target_has_reserved() -> None:
 
 def test_migrate_order_carries_options_and_network_rates() -> None:
     led = Led()
-    travel, rates = MigrationOptions(streams=2, rate_bytes_per_s=10**8), ((MIGRATION, 10**7),)
-    led.row = led.harness.attempt(travel=travel, rates=rates)
+    transfer_options, rates = (
+        MigrationOptions(streams=2, rate_bytes_per_s=10**8),
+        ((MIGRATION, 10**7),),
+    )
+    led.row = led.harness.attempt(transfer_options=transfer_options, rates=rates)
     led.opened()
     (reserve,) = led.orders()
     led.says("b", Reserved(*led.head("b"), FIRST, SQL, Epoch(1)))
@@ -117,7 +120,7 @@ def test_migrate_order_carries_options_and_network_rates() -> None:
 
     assert isinstance(reserve, Reserve)
     assert isinstance(migrate, Migrate)
-    assert (migrate.options, migrate.rates) == (travel, rates)
+    assert (migrate.options, migrate.rates) == (transfer_options, rates)
     assert (migrate.rate_on(MIGRATION), migrate.rate_on(NetworkName("csv"))) == (10**7, 10**8)
     assert (reserve.max_concurrent, migrate.max_concurrent) == (1, 1)
 

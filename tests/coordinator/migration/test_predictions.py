@@ -70,7 +70,7 @@ def test_result_within_bounds_is_reported_as_predicted() -> None:
 
     assert explanation is not None
     assert (explanation["within_bounds"], explanation["outside"]) == (True, [])
-    assert explanation["sentence"] == "As predicted."
+    assert explanation["message"] == "As predicted."
     assert explanation["errors"]["total_s"] == pytest.approx(-0.1 / 1.5)
 
 
@@ -86,7 +86,7 @@ def test_lower_throughput_and_more_dirtying_explain_longer_migration() -> None:
     assert explanation["within_bounds"] is False
     assert explanation["outside"] == ["total_s"]
     assert (explanation["goodput_ratio"], explanation["dirtying_ratio"]) == (0.5, 3.0)
-    assert explanation["sentence"] == (
+    assert explanation["message"] == (
         "Total time +67% against the prediction: reserving memory, connecting and cleaning up took"
         " 1.1 s instead of 300 ms; throughput was 50% of the estimate;"
         " the guest dirtied 300% of the predicted memory in the first round."
@@ -95,17 +95,17 @@ def test_lower_throughput_and_more_dirtying_explain_longer_migration() -> None:
 
 def test_explanation_names_more_bytes_sent_than_predicted() -> None:
     known = Savings(Spread(0.5, 0.4, 0.6), None, NOTHING_LESS, NONE)
-    prediction = replace(PREDICTION, way=replace(PREDICTION.way, savings=known))
+    prediction = replace(PREDICTION, path=replace(PREDICTION.path, savings=known))
 
     explanation = explained_data(row(predicted=prediction, ended_at=101.0))
 
     assert explanation is not None
-    assert explanation["travelled_ratio"] == pytest.approx(2.0, rel=0.02)
-    assert "sent 201% of the predicted bytes" in explanation["sentence"]
+    assert explanation["first_round_ratio"] == pytest.approx(2.0, rel=0.02)
+    assert "sent 201% of the predicted bytes" in explanation["message"]
 
 
 def test_round_of_cached_pages_does_not_affect_goodput_ratio() -> None:
-    kept = RoundRecord(0, 17_000, 0, 1_000_000, 0.7, 1000, kept_pages=16_900)
+    kept = RoundRecord(0, 17_000, 0, 1_000_000, 0.7, 1000, cached_pages=16_900)
 
     explanation = explained_data(row(rounds=(kept,)))
 
@@ -118,7 +118,7 @@ def test_slow_reservation_is_the_cause_although_the_copy_was_fast() -> None:
 
     explanation = explained_data(row(rounds=fast, ended_at=100.43))
 
-    assert explanation["sentence"] == (
+    assert explanation["message"] == (
         "Total time +62% against the prediction: reserving memory, connecting and cleaning up took"
         " 2.0 s instead of 300 ms, although throughput was 200% of the estimate."
     )
@@ -127,13 +127,13 @@ def test_slow_reservation_is_the_cause_although_the_copy_was_fast() -> None:
 def test_long_blackout_is_named_as_a_cause() -> None:
     explanation = explained_data(row(parts=(("pause", 1.0),), ended_at=100.04))
 
-    assert "prediction: the blackout took 1.0 s instead of" in explanation["sentence"]
+    assert "prediction: the blackout took 1.0 s instead of" in explanation["message"]
 
 
 def test_blackout_outside_its_range_is_named_although_the_total_is_as_predicted() -> None:
     blackout_s = 2 * PREDICTION.forecast.blackout_s.most
 
-    sentence = explained_data(row(parts=(("pause", blackout_s),)))["sentence"]
+    sentence = explained_data(row(parts=(("pause", blackout_s),)))["message"]
 
     assert "As predicted." not in sentence
     assert f"blackout of {format_duration(blackout_s)} was above" in sentence
@@ -142,13 +142,13 @@ def test_blackout_outside_its_range_is_named_although_the_total_is_as_predicted(
 def test_broken_connection_is_named_and_is_no_part_of_the_setup() -> None:
     first, *later = row().rounds
     broken = row(
-        rounds=(replace(first, resumed=1, stood_s=9.0), *later), ended_at=row().ended_at + 9
+        rounds=(replace(first, resumed=1, stalled_s=9.0), *later), ended_at=row().ended_at + 9
     )
 
     explanation = explained_data(broken)
 
     assert explanation["setup_s"] == pytest.approx(explained_data(row())["setup_s"])
-    assert "the connection was down for 9.0 s" in explanation["sentence"]
+    assert "the connection was down for 9.0 s" in explanation["message"]
 
 
 def test_migration_that_lost_its_guest_is_not_compared_with_its_forecast() -> None:
@@ -158,7 +158,7 @@ def test_migration_that_lost_its_guest_is_not_compared_with_its_forecast() -> No
 def test_error_without_a_large_cause_says_so() -> None:
     explanation = explained_data(row(ended_at=99.08))
 
-    assert explanation["sentence"].endswith(
+    assert explanation["message"].endswith(
         "-28% against the prediction: no single cause stands out."
     )
 
@@ -186,13 +186,13 @@ def test_queue_wait_and_verify_times_do_not_count_as_prediction_error() -> None:
     ],
 )
 def test_prediction_round_trips_through_json(savings: Savings | None) -> None:
-    predicted = replace(PREDICTION, way=replace(PREDICTION.way, savings=savings))
+    predicted = replace(PREDICTION, path=replace(PREDICTION.path, savings=savings))
     assert Prediction.read(predicted.data()) == predicted
     assert Prediction.read(json.loads(json.dumps(predicted.data()))) == predicted
 
 
 def test_prediction_without_savings_field_can_be_read() -> None:
     data = PREDICTION.data()
-    del data["way"]["savings"]
+    del data["path"]["savings"]
 
     assert Prediction.read(data) == PREDICTION

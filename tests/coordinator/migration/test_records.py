@@ -28,13 +28,13 @@ def test_record_has_the_public_fields() -> None:
     assert set(record["rounds"][0]) == {
         "phase", "dirty_bytes_per_s",
         "round", "pages", "zero_pages", "wire_bytes", "seconds", "dirty_pages_at_end",
-        "packed_pages", "delta_pages", "kept_pages", "left_pages", "cpu_s", "throttle",
-        "resumed", "stood_s", "resumed_over", "awaited_pages", "median_wait_s", "p99_wait_s",
+        "compressed_pages", "delta_pages", "cached_pages", "deferred_pages", "cpu_s", "throttle",
+        "resumed", "stalled_s", "resumed_over", "faulted_pages", "median_wait_s", "p99_wait_s",
         "nic_bytes", "compared_pages", "compare_s", "resent_bytes", "round_trip_s", "guest_wait_s",
         "overlap_s",
     }  # fmt: skip
-    assert set(record["travel"]) == {
-        "streams", "compress", "level", "delta_bytes", "kept", "checked", "stripe", "marking",
+    assert set(record["transfer_options"]) == {
+        "streams", "compress", "level", "delta_bytes", "reuse", "checked", "stripe", "clear_dirty",
         "rate_bytes_per_s", "downtime_s", "encrypted",
     }  # fmt: skip
     assert record["total_s"] == 2.0
@@ -46,12 +46,15 @@ def test_recorded_rate_is_lowest_of_own_limit_and_network_limit() -> None:
     row = replace(ATTEMPT, rates=((NetworkName("lan"), 5_000_000), (NetworkName("other"), 1)))
 
     def rate(row: AttemptRow) -> int:
-        return int(attempt_record(row)["travel"]["rate_bytes_per_s"])
+        return int(attempt_record(row)["transfer_options"]["rate_bytes_per_s"])
 
     assert rate(row) == 5_000_000
-    assert rate(replace(row, travel=MigrationOptions(rate_bytes_per_s=2_000_000))) == 2_000_000
-    assert rate(replace(row, network=None)) == ATTEMPT.travel.rate_bytes_per_s
-    assert rate(replace(row, travel=DEFAULT_MIGRATION_OPTIONS, rates=())) == 0
+    assert (
+        rate(replace(row, transfer_options=MigrationOptions(rate_bytes_per_s=2_000_000)))
+        == 2_000_000
+    )
+    assert rate(replace(row, network=None)) == ATTEMPT.transfer_options.rate_bytes_per_s
+    assert rate(replace(row, transfer_options=DEFAULT_MIGRATION_OPTIONS, rates=())) == 0
 
 
 def test_unknown_record_values_are_none() -> None:

@@ -66,7 +66,7 @@ def test_migration_with_priority_is_queued_and_starts_when_node_is_free() -> Non
     waits = shown(world, 2)
     assert (waits["state"], waits["outcome"], waits["priority"]) == ("Queued", None, "medium")
     assert "attempt 1 of VM sql01" in waits["reason"]
-    assert (waits["source"], waits["target"], waits["travel"]["streams"]) == ("c", "b", 2)
+    assert (waits["source"], waits["target"], waits["transfer_options"]["streams"]) == ("c", "b", 2)
     assert 9041 in world.events()
     assert PublishProgress(AttemptId(2)) in world.actions
     world.after(5.0)
@@ -209,7 +209,7 @@ def test_drain_fills_all_migration_slots() -> None:
 
     under_way = world.core._context.state.cache.unclosed.values()
     assert [row.vm for row in under_way] == ["vm1", "vm2"]
-    assert {row.travel for row in under_way} == {MigrationOptions(3, Compress.AUTO)}
+    assert {row.transfer_options for row in under_way} == {MigrationOptions(3, Compress.AUTO)}
 
 
 def test_dequeued_attempt_keeps_requested_options() -> None:
@@ -220,5 +220,9 @@ def test_dequeued_attempt_keeps_requested_options() -> None:
     world.after(5.0)
 
     row = world.core._context.state.cache.attempts[AttemptId(2)]
-    assert (row.travel, row.priority, row.verify) == (queued.travel, HIGH, queued.verify)
+    assert (row.transfer_options, row.priority, row.verify) == (
+        queued.transfer_options,
+        HIGH,
+        queued.verify,
+    )
     assert (row.outcome, replace(row, vm=SQL).vm) == (Outcome.COMPLETED, SQL)

@@ -11,7 +11,7 @@ from coordinator.migration.draining import next_to_move
 from coordinator.migration.migrate_request import MigrateVm
 from coordinator.store.queue_rows import QueuedRow
 from coordinator.store.rows import attempt_key, vm_key
-from protocol.migration_options import Compress, Marking, MigrationOptions
+from protocol.migration_options import Compress, DirtyClearing, MigrationOptions
 from protocol.names import MAP_TRACKER, LinuxGuest, LinuxTracking, Priority, Verify, Workload
 from protocol.workload import LINUX_WORKLOAD
 from tests.coordinator.plan_harness import SQL, PlanHarness
@@ -106,11 +106,11 @@ def test_drain_does_not_replace_the_clusters_policy():
     assert next_to_move(state, state.cache.nodes["a"], {}) is None
 
 
-@pytest.mark.parametrize("option", [{"compress": Compress.ZSTD}, {"streams": 2}, {"kept": True}])
+@pytest.mark.parametrize("option", [{"compress": Compress.ZSTD}, {"streams": 2}, {"reuse": True}])
 def test_pure_post_copy_refuses_the_options_of_rounds(option):
     harness = cluster(WRITER)
 
-    assert migrate(harness, "post-copy:rounds=0", **option).answer.code == "bad-travel"
+    assert migrate(harness, "post-copy:rounds=0", **option).answer.code == "bad-transfer-options"
     assert migrate(harness, "post-copy:rounds=10", **option).answer is None
 
 
@@ -120,10 +120,10 @@ def test_pure_post_copy_accepts_compression_that_may_be_none():
 
 def test_source_that_compares_pages_refuses_another_way_to_clear_dirty_bits():
     harness = cluster(LINUX)
-    assert migrate(harness, marking=Marking.ROUND).answer is None
+    assert migrate(harness, clear_dirty=DirtyClearing.ROUND).answer is None
 
     harness.agent("a").linux_tracking = LinuxTracking.COMPARISON
 
-    assert migrate(harness, marking=Marking.ROUND).answer.code == "bad-travel"
-    assert migrate(harness, marking=Marking.SENT).answer is None
+    assert migrate(harness, clear_dirty=DirtyClearing.ROUND).answer.code == "bad-transfer-options"
+    assert migrate(harness, clear_dirty=DirtyClearing.SENT).answer is None
     assert migrate(harness).answer is None

@@ -77,9 +77,7 @@ def test_missing_switch_of_second_adapter_blocks_migration_until_it_is_repaired(
     refusal = world.ask(migrate("b"))
     assert refusal.code == "no-switch"
     assert "'backup'" in refusal.message
-    assert (
-        "'backup'" in explain_network(state(world), state(world).cache.vms[VM]).causes[0].sentence
-    )
+    assert "'backup'" in explain_network(state(world), state(world).cache.vms[VM]).causes[0].message
     assert any("missing on b, c" in warning for warning in configuration_warnings(state(world)))
 
     do(world, repair)

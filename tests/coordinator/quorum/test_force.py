@@ -43,7 +43,7 @@ def test_unconfirmed_force_is_refused_and_names_missing_nodes() -> None:
     world = alone(formed("abcde"), "a", "b")
     answer = refused(world, ForceQuorum((A, B), confirmed=False))
 
-    assert (answer.status, answer.code) == (409, "oath-missing")
+    assert (answer.status, answer.code) == (409, "confirmation-missing")
     assert "c, d, e" in answer.message
     assert not world.core.leads
 

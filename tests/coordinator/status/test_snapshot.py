@@ -60,12 +60,12 @@ ATTEMPT = [
 ROUND = [
     *("round", "phase", "dirty_bytes_per_s"),
     *("pages", "zero_pages", "wire_bytes", "seconds", "dirty_pages_at_end"),
-    *("packed_pages", "delta_pages", "kept_pages", "left_pages", "cpu_s", "throttle"),
+    *("compressed_pages", "delta_pages", "cached_pages", "deferred_pages", "cpu_s", "throttle"),
     *(
         "resumed",
-        "stood_s",
+        "stalled_s",
         "resumed_over",
-        "awaited_pages",
+        "faulted_pages",
         "median_wait_s",
         "p99_wait_s",
         "nic_bytes",
@@ -254,7 +254,7 @@ def test_active_attempt_shows_live_progress() -> None:
     )
     shown = build_snapshot(harness.state, Phase.LEADING, {AttemptId(1): conducted}).attempts[0]
 
-    assert shown["state"] == "Travelling"
+    assert shown["state"] == "Transferring"
     assert shown["live"] == {
         "step": "S6",
         "round": 0,
@@ -288,11 +288,11 @@ def test_view_status_lists_acknowledging_nodes() -> None:
 
     view = snapshot(harness).view
     assert view is not None
-    assert (view["number"], view["held"], view["holds"]) == (2, 1, False)
+    assert (view["number"], view["held"], view["committed"]) == (2, 1, False)
     assert (view["members"], view["acknowledged"]) == (["a", "b", "c"], ["b"])
 
 
 def test_every_migration_state_has_its_api_name():
-    names = ["Reserving", "Travelling", "Deciding", "Settled", "Reconciling", "Closed"]
+    names = ["Reserving", "Transferring", "Deciding", "Settled", "Reconciling", "Closed"]
 
     assert [MIGRATION_STATES[state] for state in get_args(machine.State)] == names

@@ -194,7 +194,7 @@ def test_every_row_round_trips(row: Any) -> None:
 @pytest.mark.parametrize(
     ("row", "later"),
     [
-        (ATTEMPT, {"travel", "rates", "priority", "queued_s", "because", "steps"}),
+        (ATTEMPT, {"transfer_options", "rates", "priority", "queued_s", "because", "steps"}),
         (NodeRow(NODE, 4096), {"migration_rate_bytes_per_s"}),
         (NetworkRow(NetworkName("lan")), {"migration_rate_bytes_per_s"}),
     ],

@@ -466,7 +466,7 @@ def test_disk_tests_do_not_pass_if_every_disk_is_in_use() -> None:
 
     assert tested["Validate Disk Failover"]["result"] == "Not Applicable"
     assert any("Validate Disk Failover" in line for line in row["not_checked"])
-    assert "not checked" in row["sentence"]
+    assert "not checked" in row["message"]
 
 
 def test_firewall_is_not_checked_towards_a_node_that_was_not_reached() -> None:

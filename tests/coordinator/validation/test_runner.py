@@ -170,7 +170,7 @@ def test_leader_change_cancels_running_validation() -> None:
     heir.after(1.0)
 
     row = newest(heir)
-    assert (row["state"], row["sentence"]) == (
+    assert (row["state"], row["message"]) == (
         "Canceled",
         "The coordinator that ran this validation lost leadership: run it again.",
     )

@@ -70,7 +70,7 @@ def test_timeouts_of_all_paths_under_load_are_inconclusive_and_do_not_block_form
 
     assert (row["inconclusive"], attempts) == (True, PROBES_UNDER_LOAD)
     assert (row["result"], result(row, COMMUNICATION)) == ("ClusterNotApproved", "Canceled")
-    assert "inconclusive" in row["sentence"]
+    assert "inconclusive" in row["message"]
     assert any(LOAD in line["text"] for test in row["tests"] for line in test["lines"])
     assert may_form(world)
 

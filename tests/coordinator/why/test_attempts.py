@@ -140,7 +140,7 @@ def test_refused_migration_is_explained_by_outcome_only() -> None:
     answers = lab.why(1)
 
     assert list(answers) == ["outcome"]
-    assert answers["outcome"].causes[0].sentence.startswith(f"VM {SQL} is already on node node1")
+    assert answers["outcome"].causes[0].message.startswith(f"VM {SQL} is already on node node1")
 
 
 def prediction_of(rate_mb_per_s: float, basis: str) -> dict[str, Any]:
@@ -161,7 +161,7 @@ def test_throughput_below_history_is_a_separate_cause() -> None:
     answers = lab.why(1, rounds=large(lab, seconds=1.6, round_trip_s=0.0), predicted=before)
 
     causes = {cause.code: cause for cause in answers["total"].causes}
-    assert causes["wire"].sentence == "Network throughput was 16.4 MB/s instead of 32.8 MB/s."
+    assert causes["wire"].message == "Network throughput was 16.4 MB/s instead of 32.8 MB/s."
     assert causes["wire"].seconds == pytest.approx(8.0)
     assert causes["writes"].seconds == pytest.approx(7.2)
     assert "based on the last 2 migrations between node1 and node2." in evidence(answers, "total")
@@ -233,11 +233,11 @@ def test_other_traffic_in_nic_counters_is_evidence() -> None:
 
 def test_rate_limit_is_named_in_first_cause() -> None:
     lab = calm_guest()
-    travel = {**lab.records[0]["travel"], "rate_bytes_per_s": 170_000}
+    transfer_options = {**lab.records[0]["transfer_options"], "rate_bytes_per_s": 170_000}
 
-    answers = lab.why(1, travel=travel)
+    answers = lab.why(1, transfer_options=transfer_options)
 
-    assert "capped by the limit of 0.17 MB/s" in answers["total"].causes[0].sentence
+    assert "capped by the limit of 0.17 MB/s" in answers["total"].causes[0].message
     assert answers["total"].unrecorded == ()
 
 
@@ -267,5 +267,5 @@ def test_pause_of_an_aborted_migration_is_explained() -> None:
 
     cause = lab.why(1)["blackout"].causes[0]
     assert cause.code == "last-pages"
-    assert "aborted" in cause.sentence
+    assert "aborted" in cause.message
     assert cause.seconds == pytest.approx(0.3, abs=0.1)

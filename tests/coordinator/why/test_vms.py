@@ -139,8 +139,8 @@ def test_unplaced_vm_explains_reason_and_downtime() -> None:
 
     answers = lab.why_vm()
 
-    assert "is Paused" in answers["state"].causes[0].sentence
-    assert answers["downtime"].sentence.startswith("It has been down for 3")
+    assert "is Paused" in answers["state"].causes[0].message
+    assert answers["downtime"].message.startswith("It has been down for 3")
     assert answers["downtime"].causes[0].code == "no-place"
 
 

@@ -46,9 +46,9 @@ CREATE = ("vm", "create", VM, "--guest", "linux", "--memory", "160MiB", "--disk"
 PROCESSORS = {KERNEL: 2, COMPARE: 1}
 OPTIONS = (
     {},
-    {"streams": 2, "marking": "sent"},
+    {"streams": 2, "clear_dirty": "sent"},
     {"compress": "zstd", "delta": "16MiB"},
-    {"marking": "round"},
+    {"clear_dirty": "round"},
     {"policy": "post-copy", "downtime": "10us"},
 )
 """Their number is odd, so that each is used in both directions."""
@@ -279,8 +279,8 @@ def test_checker_finds_no_violation(session):
     with session.record_file.open() as text:
         findings = check_record(read_record(text)).findings
 
-    assert [finding for finding in findings if finding.verdict is Verdict.BROKEN] == []
-    kept = {finding.invariant.id for finding in findings if finding.verdict is Verdict.KEPT}
+    assert [finding for finding in findings if finding.verdict is Verdict.VIOLATED] == []
+    kept = {finding.invariant.id for finding in findings if finding.verdict is Verdict.HOLDS}
     assert kept >= {"I1", "I2"}
 
 

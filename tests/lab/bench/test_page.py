@@ -60,7 +60,13 @@ def test_report_is_green_only_if_every_goal_was_judged_and_met(goals, selected, 
 
 def test_comparison_that_0_10_0_saved_has_the_times_of_an_experiment(tmp_path):
     run = {"total_s": 1.0, "whole_s": 1.2, "copy_s": 0.9, "reason": "", "rounds": []}
-    case = {"name": "a", "load": "idle", "policy": "2008r2", "travel": {}, "missing": None}
+    case = {
+        "name": "a",
+        "load": "idle",
+        "policy": "2008r2",
+        "transfer_options": {},
+        "missing": None,
+    }
     comparison = {"about": "", "memory_bytes": 1 << 28, "cases": [{**case, "runs": [run]}]}
     (tmp_path / "b.json").write_text(json.dumps({"machine": "", "rounds": comparison}))
 

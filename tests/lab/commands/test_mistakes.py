@@ -172,7 +172,7 @@ def test_scripts_option_gets_one_hint(hvlab):
 def test_correction_is_in_the_json_error(hvlab):
     error = json.loads(hvlab("kill node1 --json")[1])["error"]
 
-    assert error["code"] == "bad-words"
+    assert error["code"] == "usage-error"
     assert error["message"].endswith("hvlab fault kill node1 --json")
 
 

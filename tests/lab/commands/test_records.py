@@ -25,9 +25,9 @@ def written(folder: Path, lines: list[Line]) -> str:
 @pytest.mark.parametrize(
     ("lines", "code", "verdict"),
     [
-        (WELL, 0, "kept"),
-        (TWICE, 1, "broken"),
-        (TWICE[:-1], 1, "broken"),
+        (WELL, 0, "holds"),
+        (TWICE, 1, "violated"),
+        (TWICE[:-1], 1, "violated"),
         (WELL[:-1], 4, "inconclusive"),
         ([LAB, End(at=1.0)], 4, "inconclusive"),
     ],
@@ -68,7 +68,7 @@ def test_play_writes_a_checkable_record_and_never_overwrites_one(tmp_path: Path)
     judged = called("check", file, "--json")
     assert judged.exit_code == 0, judged.output
     kept = {
-        row["id"] for row in json.loads(judged.output)["invariants"] if row["verdict"] == "kept"
+        row["id"] for row in json.loads(judged.output)["invariants"] if row["verdict"] == "holds"
     }
     assert kept >= {"I1", "I2", "I7", "I8", "I17", "I18", "L1", "L2", "L6"}
 

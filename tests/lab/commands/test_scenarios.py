@@ -31,7 +31,7 @@ def test_json_result_has_the_scenario_description_and_verdict(tmp_path: Path) ->
 
     said = json.loads(out)
     assert (code, said["fabric"], said["verdict"]) == (EXIT_OK, "simulated", "pass")
-    assert [run["promise"] for run in said["played"]] == ["A guest that is stopped is gone."]
+    assert [run["description"] for run in said["played"]] == ["A guest that is stopped is gone."]
 
 
 @pytest.mark.parametrize(

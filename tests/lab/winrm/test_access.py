@@ -38,7 +38,7 @@ def test_token_that_is_not_base64_is_invalid(token):
     ("fault", "cuts_off"),
     [
         ({}, True),
-        ({"way": "out"}, True),
+        ({"direction": "out"}, True),
         ({"port": 5985}, True),
         ({"host": "node2"}, False),
         ({"network": "migration"}, False),

@@ -21,7 +21,7 @@ def test_short_chaos_run_passes_and_reports_its_activity(tmp_path: Path) -> None
 
     said = cli.data(*WORDS, "--minutes", "0.05", "--save", str(tmp_path), code=EXIT_OK, apart=True)
 
-    assert (said["verdict"], said["lives"], said["broken"]) == ("pass", 1, [])
+    assert (said["verdict"], said["runs"], said["failed_runs"]) == ("pass", 1, [])
     assert said["migrations"] > 0
     assert cli.home.labs() == ()
 
@@ -115,7 +115,7 @@ def check_storage_result(result, rounds):
         "seed",
         "rounds",
         "refused",
-        "deeds",
+        "actions",
         "counted",
         "stuck",
         "wrong",

@@ -27,7 +27,7 @@ async def test_every_kind_of_migration_is_compared_outside_the_pause():
     }
     ways = [
         {},
-        {"kept": True},
+        {"reuse": True},
         {"streams": 4, "compress": "zstd", "delta": "8MiB"},
         {"policy": "post-copy:rounds=1"},
         {"policy": "post-copy:rounds=0"},
@@ -109,5 +109,5 @@ async def test_record_explains_deliberate_restarts_and_has_the_memory():
 
     findings = {each.invariant.id: each for each in check_record(Record(lines)).findings}
     restarts = [each for each in findings["I41"].evidence if each.unit == "restarts"]
-    assert [each.verdict for each in restarts] == [Verdict.KEPT, Verdict.KEPT]
-    assert findings["I5"].verdict is Verdict.KEPT
+    assert [each.verdict for each in restarts] == [Verdict.HOLDS, Verdict.HOLDS]
+    assert findings["I5"].verdict is Verdict.HOLDS

@@ -62,7 +62,7 @@ async def test_rules_of_a_container_count_their_packets(request):
         request.addfinalizer(detour.close)
         interfaces = Interfaces(load_topology(record.topology_path), "node1", detour)
         in_node = partial(asyncio.to_thread, run_in_namespace, record.node("node1").namespace)
-        busy = Cut(host="node2", network="lan", way="out", rate_bytes_per_s=10**6)
+        busy = Cut(host="node2", network="lan", direction="out", rate_bytes_per_s=10**6)
         idle = Cut(host="node2", network="lan", kind="migration")
 
         await in_node(partial(interfaces.configure, [busy, idle]))

@@ -43,7 +43,7 @@ async def test_drop_faults_cut_one_direction_and_restore_earlier_faults(tmp_path
     topology = make_topology(2, threshold=8, more="relay: true\n")
     async with running_cluster(topology, Home(tmp_path / "home")) as cluster:
         lab = cluster.lab
-        lossy = network_faults.build_cuts(lab, "node2", way="out", share=0.01)
+        lossy = network_faults.build_cuts(lab, "node2", direction="out", share=0.01)
         network_faults.cut(lab, lossy)
         for name, way in (("drop-outbound", "out"), ("drop-inbound", "in"), ("isolate", "both")):
             async with armed(lab, name, "node2") as fault:
@@ -51,7 +51,9 @@ async def test_drop_faults_cut_one_direction_and_restore_earlier_faults(tmp_path
                     if await ActiveFaults(lab).has_hit(fault.id):
                         break
                 assert await fault.verify()
-                assert {cut.way for cut in records.cuts(lab.state_dir) if cut.share == 1} == {way}
+                assert {cut.direction for cut in records.cuts(lab.state_dir) if cut.share == 1} == {
+                    way
+                }
 
             assert records.cuts(lab.state_dir) == lossy
 

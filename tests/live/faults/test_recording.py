@@ -64,7 +64,7 @@ async def test_recorded_migration_and_failover_pass_the_checker(
 
     record = read(file)
     findings = check_record(record).findings
-    assert not [finding for finding in findings if finding.verdict is Verdict.BROKEN]
+    assert not [finding for finding in findings if finding.verdict is Verdict.VIOLATED]
     assert record.lines_of(Attempt)[-1].verified
-    kept = {finding.invariant.id for finding in findings if finding.verdict is Verdict.KEPT}
+    kept = {finding.invariant.id for finding in findings if finding.verdict is Verdict.HOLDS}
     assert kept >= {"I1", "I2", "I5", "I7", "I8", "I9", "I12", "I13", "I16", "I17", "I18"}

@@ -231,7 +231,7 @@ def _faults():
         "to-two-peers": {"faults": [slow], "rates": {outbound: 40}},
         "from-two-peers": {"faults": [slow], "rates": {inbound: 40}},
         "unlimited-link": {"network": {}, "faults": [slow], "rates": {outbound: 40}},
-        "other-direction": {"faults": [fault_on_n1(40, way="in")], "rates": {outbound: 100}},
+        "other-direction": {"faults": [fault_on_n1(40, direction="in")], "rates": {outbound: 100}},
         "above-the-topology": {"faults": [fault_on_n1(400)], "rates": {outbound: 100}},
         "with-delay": {"faults": [slow, fault_on_n1(delay_s=0.005)], "rates": {outbound: 40}},
         "one-peer": {
@@ -262,7 +262,10 @@ def _faults():
             "faults": [fault_on_n1(15)],
             "rates": {(CSV,): 12, (to_n3,): 3},
         },
-        "cut-of-acknowledgements": {"faults": [fault_on_n1(way="in")], "rates": {outbound: 0}},
+        "cut-of-acknowledgements": {
+            "faults": [fault_on_n1(direction="in")],
+            "rates": {outbound: 0},
+        },
         "cut-of-clients": {
             "faults": [fault_on_n1(kind="client")],
             "rates": {(Flow("client"), Flow("client", "n3", "n1")): 0, outbound: 100},

@@ -77,7 +77,7 @@ def test_peers_share_the_rate_of_a_slowed_node(healed_afterwards):
         assert 0 < mbit < 4.2
 
 
-@pytest.mark.parametrize("cut", [fault_on_n1(kind="client"), fault_on_n1(way="in")])
+@pytest.mark.parametrize("cut", [fault_on_n1(kind="client"), fault_on_n1(direction="in")])
 def test_stream_stalls_if_its_class_or_its_return_path_is_cut(healed_afterwards, cut):
     """Only the initial window arrives. Without the cut, 600 kB would."""
     traffic = run_traffic(healed_afterwards, [CLIENT], 0.5, warm_up_s=0, faults=(cut,))
@@ -91,7 +91,7 @@ def test_container_drops_what_it_sends_to_the_vm_switch():
         FABRICS["compose"]({"gateway": True}) as wire,
         wire.bind("n1", socket.SOCK_DGRAM, 0) as sock,
     ):
-        wire.set_faults((fault_on_n1(way="out"),))
+        wire.set_faults((fault_on_n1(direction="out"),))
         with pytest.raises(PermissionError):
             sock.sendto(b"x", switch)
         assert sock.sendto(b"x", (wire.addresses["n2"], 9)) == 1

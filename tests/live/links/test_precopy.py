@@ -63,7 +63,7 @@ def test_target_below_the_round_trip_is_reported_as_missed_everywhere(cli):
     assert code == 0
     assert record["missed_downtime"]["target_s"] == 0.002
     for text in (out, cli.call("why", str(record["attempt"]))[1], cli.call("events")[1]):
-        assert record["missed_downtime"]["sentence"] in " ".join(text.split())
+        assert record["missed_downtime"]["message"] in " ".join(text.split())
 
 
 def test_migration_leaves_a_cut_network_on_missed_heartbeats_and_says_so(cli):
@@ -79,6 +79,6 @@ def test_migration_leaves_a_cut_network_on_missed_heartbeats_and_says_so(cli):
     assert record["verified"]
     assert record["preferred_network"] == "migration"
     assert record["network"] == "csv"
-    assert "preferred network migration" in cli.data("why", str(record["attempt"]))["sentence"]
+    assert "preferred network migration" in cli.data("why", str(record["attempt"]))["message"]
     logs = "".join(path.read_text() for path in cli.home.root.rglob("*.log"))
     assert "missed its heartbeats on network migration" in logs

@@ -100,19 +100,19 @@ def test_container_is_delayed_until_the_fault_is_healed():
 
 
 @needs_rights
-@pytest.mark.parametrize("way", ["out", "in"])
-def test_container_delays_the_tunnels_of_its_vms(way):
+@pytest.mark.parametrize("direction", ["out", "in"])
+def test_container_delays_the_tunnels_of_its_vms(direction):
     """The node n3 stands in for the VM switch, which has the first free address."""
     switch = "10.0.1.5"
     with FABRICS["compose"]({"gateway": True}) as wire:
         run_in_namespace(wire.namespaces["n3"], partial(add_address, switch))
-        wire.set_faults((fault_on_n1(delay_s=0.2, way=way),))
+        wire.set_faults((fault_on_n1(delay_s=0.2, direction=direction),))
         at_switch = Endpoint(switch, switch, wire.namespaces["n3"])
         with (
             wire.bind("n1", socket.SOCK_DGRAM, 0) as node,
             at_switch.socket(socket.SOCK_DGRAM) as other,
         ):
-            sender, receiver = (node, other) if way == "out" else (other, node)
+            sender, receiver = (node, other) if direction == "out" else (other, node)
             began_s = time.monotonic()
             sender.sendto(b"x", receiver.getsockname())
 

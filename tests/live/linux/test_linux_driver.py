@@ -135,8 +135,8 @@ async def test_session_survives_every_migration_option(lab):
     await shell.run(DIRTIER)
 
     for options in (
-        {"compress": "zstd", "delta": "16MiB", "streams": 2, "marking": "sent"},
-        {"encrypt": True, "marking": "sent" if IS_COMPARED else "round"},
+        {"compress": "zstd", "delta": "16MiB", "streams": 2, "clear_dirty": "sent"},
+        {"encrypt": True, "clear_dirty": "sent" if IS_COMPARED else "round"},
     ):
         moved = await lab.move(verify="full", **options)
         assert (moved["outcome"], moved["verified"]) == ("completed", True), moved["reason"]
@@ -368,13 +368,13 @@ def test_checker_finds_no_violation(session):
     with session.record_file.open() as text:
         findings = check_record(read_record(text)).findings
 
-    assert [finding for finding in findings if finding.verdict is Verdict.BROKEN] == []
-    kept = {finding.invariant.id for finding in findings if finding.verdict is Verdict.KEPT}
+    assert [finding for finding in findings if finding.verdict is Verdict.VIOLATED] == []
+    kept = {finding.invariant.id for finding in findings if finding.verdict is Verdict.HOLDS}
     assert kept >= {"I1", "I2", "I6", "I9", "I10", "I17"}
     # A migration whose target was killed after the commit has no evidence for these.
     evidence = {finding.invariant.id: finding.evidence for finding in findings}
-    assert any(migration.verdict is Verdict.KEPT for migration in evidence["I5"])
-    assert any(migration.verdict is Verdict.KEPT for migration in evidence["I16"])
+    assert any(migration.verdict is Verdict.HOLDS for migration in evidence["I5"])
+    assert any(migration.verdict is Verdict.HOLDS for migration in evidence["I16"])
 
 
 async def test_no_qemu_outlives_its_agent_or_its_lab(lab, session):

@@ -72,7 +72,7 @@ def test_paused_guest_keeps_its_memory_through_migrations_checkpoint_and_save(la
 
     for _ in range(2):
         assert lab.data("migrate", "web", apart=True)["outcome"] == "completed"
-        row = lab.vm_once(lambda vm: vm["holds"] == ["SUSPEND"])
+        row = lab.vm_once(lambda vm: vm["pause_reasons"] == ["SUSPEND"])
         assert (row["power_state"], row["heartbeat"], row["steps"]) == ("Paused", "Paused", steps)
         assert row["ready"]
     lab.data("checkpoint", "create", "web")

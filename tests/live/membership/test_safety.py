@@ -40,7 +40,7 @@ async def test_guests_survive_coordinator_loss_and_the_migration_has_one_outcome
             watched = [Watched(moving), Watched(other)]
             async for _ in Poll(COORDINATOR_GONE_S):
                 look_at(watched)
-            assert [watcher.stood_s < STAND_MAX_S for watcher in watched] == [True, True]
+            assert [watcher.stalled_s < STAND_MAX_S for watcher in watched] == [True, True]
             steps = moving.steps
 
         cluster.lab = await restart_coordinator(cluster.lab)
@@ -99,7 +99,7 @@ async def test_vm_runs_exactly_once_whichever_node_is_killed_during_migration(
             watched.look()
 
             assert (record["outcome"], record["decision"]) == ("failed", "aborted")
-            assert watched.stood_s < STAND_MAX_S
+            assert watched.stalled_s < STAND_MAX_S
             assert guest.runs
             assert running_on(cluster.lab, "sql01") == ["node1"]
 
@@ -145,13 +145,13 @@ class Watched:
     def __init__(self, guest: WorkerProbe) -> None:
         self._guest = guest
         self._steps, self._since_s = guest.steps, boottime()
-        self.stood_s = 0.0
+        self.stalled_s = 0.0
 
     def look(self) -> None:
         steps, now_s = self._guest.steps, boottime()
         if steps > self._steps:
             self._steps, self._since_s = steps, now_s
-        self.stood_s = max(self.stood_s, now_s - self._since_s)
+        self.stalled_s = max(self.stalled_s, now_s - self._since_s)
 
 
 def look_at(watched: list[Watched]) -> None:

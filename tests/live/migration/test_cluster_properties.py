@@ -37,11 +37,11 @@ async def test_properties_change_what_travels(tmp_path, failure_logs):
         lenient = await migrated("busy", MigrationRate=50, MigrationDowntime=10_000)
         tight = await migrated("busy", MigrationDowntime=1, MigrationDeltaCache=64)
 
-    assert total(plain, "packed_pages") == 0
-    assert total(fast, "packed_pages") > 0
+    assert total(plain, "compressed_pages") == 0
+    assert total(fast, "compressed_pages") > 0
     assert small["wire_bytes"] < fast["wire_bytes"]
-    assert total(small, "kept_pages") == 0
-    assert total(back, "kept_pages") > 0
+    assert total(small, "cached_pages") == 0
+    assert total(back, "cached_pages") > 0
     assert len(lenient["rounds"]) < len(tight["rounds"])
     assert total(lenient, "delta_pages") == 0
     assert total(tight, "delta_pages") > 0

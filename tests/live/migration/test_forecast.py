@@ -64,7 +64,7 @@ def test_migration_record_has_predicted_and_actual_values(cli: Cli) -> None:
     assert prediction["policy"] == "2008r2"
     assert record["wire_bytes"] <= prediction["bounds"]["wire_bytes"][2]
     assert prediction["wire_bytes"] == pytest.approx(record["wire_bytes"], rel=0.4)
-    assert explained["sentence"]
+    assert explained["message"]
     assert explained["goodput_ratio"] > 0.2
 
 

@@ -15,7 +15,7 @@ SIXTEEN_AT_ONCE = "personality: 2012r2\nproperties: {MigrationsPerNode: 16}\n"
 def assert_limited_to(record: Data, bytes_per_s: int) -> None:
     """A busy machine can stay below a limit, but none may exceed it."""
     first = record["rounds"][0]
-    assert record["travel"]["rate_bytes_per_s"] == bytes_per_s
+    assert record["transfer_options"]["rate_bytes_per_s"] == bytes_per_s
     assert first["wire_bytes"] / first["seconds"] <= 1.1 * bytes_per_s
 
 

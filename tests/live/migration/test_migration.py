@@ -26,7 +26,7 @@ async def test_busy_guest_migrates_intact_and_keeps_running(
         assert (after["node"], after["epoch"]) == ("node2", before["epoch"] + 1)
         assert record["network"] == "migration"
         first = record["rounds"][0]
-        assert first["pages"] + first["left_pages"] == 256 * 256
+        assert first["pages"] + first["deferred_pages"] == 256 * 256
         assert len(record["rounds"]) >= 2
         assert sum(round_["wire_bytes"] for round_ in record["rounds"]) == record["wire_bytes"]
         assert set(record["blackout"]) >= {

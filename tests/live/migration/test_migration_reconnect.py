@@ -24,6 +24,6 @@ async def test_migration_survives_two_broken_connections_without_pausing_the_gue
         assert sum(round_["resumed"] for round_ in rounds) == 2, rounds
         (cut, *_) = (round_ for round_ in rounds if round_["resumed"])
         assert cut["resumed_over"] == record["network"]
-        assert 0 < cut["stood_s"] < 5
+        assert 0 < cut["stalled_s"] < 5
         after = await cluster.wait_online("sql01", before["steps"])
         assert after["node"] == "node2"

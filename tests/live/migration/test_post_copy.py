@@ -24,8 +24,8 @@ CUTTING = Programs(agent=(sys.executable, "-m", "tests.live.pull_cutting_agent")
 FORGETFUL = Programs(agent=(sys.executable, "-m", "tests.live.forgetful_agent"))
 
 
-async def asked(cluster: Cluster, vm: str, to: str, **travel: object) -> int:
-    body = {"to": to, "policy": AFTER_ONE_ROUND, "downtime": "1ms", **travel}
+async def asked(cluster: Cluster, vm: str, to: str, **transfer_options: object) -> int:
+    body = {"to": to, "policy": AFTER_ONE_ROUND, "downtime": "1ms", **transfer_options}
     return int((await cluster.api.post(f"/vms/{vm}/migrate", body))["attempt"])
 
 
@@ -51,7 +51,7 @@ async def test_guest_resumed_before_its_pages_arrive_sees_correct_memory(
         assert (record["outcome"], record["verified"]) == ("completed", None), record
         assert (after["node"], after["epoch"]) == ("node2", before["epoch"] + 1)
         first, pulled = record["rounds"]
-        assert first["pages"] + first["left_pages"] == 128 * 256
+        assert first["pages"] + first["deferred_pages"] == 128 * 256
         assert pulled["pages"] >= first["dirty_pages_at_end"] > 0
         assert set(record["blackout"]) - {"last pages"} == {"pause", "commit", "resume"}
 
@@ -69,13 +69,13 @@ async def test_pure_post_copy_sends_each_page_once_and_keeps_memory_intact(
     async with live_cluster(2, tmp_path, failure_logs) as cluster:
         row = await cluster.create("sql01", "32MiB", "node1", WAVE)
 
-        for to, options in (("node2", {}), ("node1", {"verify": "full", "marking": "sent"})):
+        for to, options in (("node2", {}), ("node1", {"verify": "full", "clear_dirty": "sent"})):
             number = await asked(cluster, "sql01", to, policy="post-copy:rounds=0", **options)
             record = await cluster.wait_ended(number)
 
             assert record["outcome"] == "completed", record
             first, pulled = record["rounds"]
-            assert (first["pages"], first["left_pages"], pulled["pages"]) == (0, 8192, 8192)
+            assert (first["pages"], first["deferred_pages"], pulled["pages"]) == (0, 8192, 8192)
             epoch, row = row["epoch"], await cluster.wait_online("sql01", row["steps"])
             assert (row["node"], row["epoch"]) == (to, epoch + 1)
 

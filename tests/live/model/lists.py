@@ -115,7 +115,7 @@ class Lists:
 
     def unsettled(self, killed: set[str]) -> list[str]:
         """Return what is still changing, given that the nodes in `killed` are dead."""
-        if not self.status.quorum["has_quorum"] or not (self.status.view or {}).get("holds"):
+        if not self.status.quorum["has_quorum"] or not (self.status.view or {}).get("committed"):
             return ["the cluster has no quorum"]
         pending = [f"{job['id']}: {job['subject']}" for job in self.jobs if not self._may_wait(job)]
         members = self.nodes_in("Up", "Paused")

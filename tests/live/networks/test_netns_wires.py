@@ -79,12 +79,12 @@ def heartbeat_s(home: Home, words: str) -> float:
 @pytest.mark.parametrize(
     ("fields", "arrives"),
     [
-        ({"way": "out"}, {"there": False, "back": True}),
-        ({"way": "in"}, {"there": True, "back": False}),
+        ({"direction": "out"}, {"there": False, "back": True}),
+        ({"direction": "in"}, {"there": True, "back": False}),
         ({"peer": "n2"}, {"there": False, "back": False}),
-        ({"kind": "heartbeat", "way": "out"}, {"there": False, "back": True}),
+        ({"kind": "heartbeat", "direction": "out"}, {"there": False, "back": True}),
         ({"kind": "migration"}, {"there": True, "back": True}),
-        ({"port": 3343, "way": "in"}, {"there": True, "back": False}),
+        ({"port": 3343, "direction": "in"}, {"there": True, "back": False}),
     ],
 )
 def test_cut_blocks_only_the_named_traffic(

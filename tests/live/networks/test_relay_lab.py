@@ -70,7 +70,7 @@ def test_migration_follows_link_speed_and_uses_another_network_during_a_cut(
 
 def test_network_probe_measures_each_path_and_none_beats_its_settings(cli: Cli) -> None:
     code, out, err = cli.call("network", "probe", "--json")
-    ways = json.loads(out)["ways"]
+    ways = json.loads(out)["paths"]
     assert [(way["sender"], way["receiver"]) for way in ways] == [
         ("node1", "node2"),
         ("node2", "node1"),

@@ -110,7 +110,7 @@ async def test_high_compression_level_uses_little_more_memory_than_the_lowest(
             await cluster.create(vm, "16MiB", "node1", "idle", "text")
             with Probe(cluster.lab, 16 * MIB, "node1", "node2", busy=False) as probe:
                 record = await ended(cluster, vm, "node2", compress="zstd", level=level, streams=2)
-            assert record["rounds"][0]["packed_pages"] > 0
+            assert record["rounds"][0]["compressed_pages"] > 0
             most_bytes[level] = probe.over_bytes["source, anonymous"]
 
         assert most_bytes[12] - most_bytes[1] < 10 * MIB

@@ -144,7 +144,7 @@ class StoragePlan(RunPlan):
             "seed": self.seed,
             "rounds": self._completed.total(),
             "refused": self._refused,
-            "deeds": dict(self._completed),
+            "actions": dict(self._completed),
             "counted": self._acknowledged,
             "stuck": self._stuck,
             "wrong": [failure for failure in self._failures if failure != self._stuck],
@@ -213,7 +213,7 @@ async def monitoring(monitor: LedgerMonitor) -> AsyncIterator[None]:
 
 def summary_lines(data: dict[str, Any]) -> list[str]:
     """Format `Outcome.data` for a terminal."""
-    counts = ", ".join(f"{name} {count}" for name, count in sorted(data["deeds"].items()))
+    counts = ", ".join(f"{name} {count}" for name, count in sorted(data["actions"].items()))
     lines = [
         f"{plural(data['rounds'], 'round')} in {data['seconds']} s: {counts}",
         f"{plural(data['counted'], 'ledger entry', 'ledger entries')} acknowledged",

@@ -23,10 +23,21 @@ WRITER = spec_of(64 << 20, Workload("uniform", 40 * MB, 16 << 20))
 
 
 def order(
-    longest_s: float = 0.3, vm: VmName = VM, travel: MigrationOptions = DEFAULT_MIGRATION_OPTIONS
+    longest_s: float = 0.3,
+    vm: VmName = VM,
+    transfer_options: MigrationOptions = DEFAULT_MIGRATION_OPTIONS,
 ) -> SampleWrites:
     asked = messages.SampleWrites(
-        ClusterId("c"), Term(1), Incarnation("a"), 7, vm, Epoch(E), (), WAY, longest_s, travel
+        ClusterId("c"),
+        Term(1),
+        Incarnation("a"),
+        7,
+        vm,
+        Epoch(E),
+        (),
+        WAY,
+        longest_s,
+        transfer_options,
     )
     return SampleWrites(asked, Limits(), BUILT_IN)
 

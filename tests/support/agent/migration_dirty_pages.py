@@ -17,12 +17,12 @@ from agent.memory.io.dirty_tracker import (
 )
 from agent.memory.io.guest_memory import VmMemory
 from agent.memory.io.uffd_write_protect import track_writes
-from protocol.migration_options import Marking
+from protocol.migration_options import DirtyClearing
 from tests.support.needs import needs_kernel_tracking
 
 PAGES = 96
 trackers = pytest.mark.parametrize("kind", [pytest.param(KERNEL, marks=needs_kernel_tracking), MAP])
-markings = pytest.mark.parametrize("marking", list(Marking))
+markings = pytest.mark.parametrize("clear_dirty", list(DirtyClearing))
 Write = Callable[[list[int]], None]
 
 

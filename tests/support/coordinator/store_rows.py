@@ -2,7 +2,7 @@
 
 from coordinator.store.rows import AttemptRow
 from protocol.messages import RoundRecord
-from protocol.migration_options import Compress, Marking, MigrationOptions
+from protocol.migration_options import Compress, DirtyClearing, MigrationOptions
 from protocol.names import (
     AttemptId,
     Decision,
@@ -40,7 +40,7 @@ ATTEMPT = AttemptRow(
     True,
     2.5,
     MigrationOptions(
-        4, Compress.AUTO, 3, 1 << 20, True, False, True, Marking.SENT, 118_000_000, 0.02
+        4, Compress.AUTO, 3, 1 << 20, True, False, True, DirtyClearing.SENT, 118_000_000, 0.02
     ),
     ((NetworkName("lan"), 200_000_000),),
     Priority.HIGH,

@@ -439,8 +439,8 @@ class PostcopyTarget:
             self._vm.has_missing_pages = False
             self._log.info(
                 "pages-pulled",
-                seconds=round(event.record.seconds + event.record.stood_s, 3),
-                awaited=event.record.awaited_pages,
+                seconds=round(event.record.seconds + event.record.stalled_s, 3),
+                awaited=event.record.faulted_pages,
                 stale=self._stale_count,
             )
         self._feed(event)

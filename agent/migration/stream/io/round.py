@@ -55,14 +55,14 @@ class Round:
 
 @dataclass(slots=True)
 class StreamCounters:
-    """Counters for one stream in one round. `left_pages` were deferred to the next round."""
+    """Counters for one stream in one round. `deferred_pages` were deferred to the next round."""
 
     pages: int = 0
     zero_pages: int = 0
-    packed_pages: int = 0
+    compressed_pages: int = 0
     delta_pages: int = 0
-    kept_pages: int = 0
-    left_pages: int = 0
+    cached_pages: int = 0
+    deferred_pages: int = 0
     wire_bytes: int = 0
     resent_bytes: int = 0
     cpu_s: float = 0.0
@@ -73,8 +73,8 @@ class StreamCounters:
             case Kind.ZERO:
                 self.zero_pages += pages
             case Kind.ZSTD | Kind.LZ4:
-                self.packed_pages += pages
+                self.compressed_pages += pages
             case Kind.DELTA:
                 self.delta_pages += pages
             case Kind.KEPT:
-                self.kept_pages += pages
+                self.cached_pages += pages

@@ -212,7 +212,7 @@ class SendChannel:
         self._wire_s = time.monotonic() - waits_from_s
         job.raise_if_stopped()
         runs = batch if job.batch_filter is None else job.batch_filter(batch)
-        self.counters.left_pages += batch.pages - runs.pages
+        self.counters.deferred_pages += batch.pages - runs.pages
         if len(runs) == 0:
             return
         self._limit_unsent()
@@ -318,7 +318,7 @@ class SendChannel:
             resend = pages_to_resend(piece, job.write_check(piece))
             self.counters.pages -= piece.pages
             self.counters.resent_bytes += piece.pages * PAGE_BYTES
-            self.counters.left_pages += piece.pages - resend.pages
+            self.counters.deferred_pages += piece.pages - resend.pages
             if len(resend):
                 self._send_gathered(job, resend, encode=False)
 

@@ -39,7 +39,7 @@ Each side holds about three copies of a batch; halving this makes compression a 
 class RoundStats:
     """The sender's statistics for one round.
 
-    `left_pages` were deferred and are not included in `pages`. Zero and cached pages have no
+    `deferred_pages` were deferred and are not included in `pages`. Zero and cached pages have no
     payload. `cpu_s` is summed over all sending threads.
     """
 
@@ -48,10 +48,10 @@ class RoundStats:
     zero_pages: int
     wire_bytes: int
     seconds: float
-    packed_pages: int = 0
+    compressed_pages: int = 0
     delta_pages: int = 0
-    kept_pages: int = 0
-    left_pages: int = 0
+    cached_pages: int = 0
+    deferred_pages: int = 0
     cpu_s: float = 0.0
     resent_bytes: int = 0
 
@@ -214,7 +214,7 @@ class PageSender:
             unsent_pages = 0
         lost_pages = max(0, rest.pages - unsent_pages)
         # Their size on the wire is not kept, so take the round's average.
-        lost_bytes = stats.wire_bytes * lost_pages // max(stats.pages + stats.left_pages, 1)
+        lost_bytes = stats.wire_bytes * lost_pages // max(stats.pages + stats.deferred_pages, 1)
         resent_bytes = min(stats.resent_bytes + lost_bytes, stats.wire_bytes)
         return replace(stats, resent_bytes=resent_bytes), rest
 
@@ -250,10 +250,10 @@ class PageSender:
             sum(counters.zero_pages for counters in all_counters),
             sum(counters.wire_bytes for counters in all_counters),
             seconds,
-            sum(counters.packed_pages for counters in all_counters),
+            sum(counters.compressed_pages for counters in all_counters),
             sum(counters.delta_pages for counters in all_counters),
-            sum(counters.kept_pages for counters in all_counters),
-            sum(counters.left_pages for counters in all_counters),
+            sum(counters.cached_pages for counters in all_counters),
+            sum(counters.deferred_pages for counters in all_counters),
             sum(counters.cpu_s for counters in all_counters),
             sum(counters.resent_bytes for counters in all_counters),
         )

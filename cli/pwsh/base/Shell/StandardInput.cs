@@ -34,5 +34,5 @@ static class StandardInput
         : bytes.Count > 0 && bytes.Count % 2 == 0 && utf16.GetString([bytes[^2], bytes[^1]]) == "\n";
 
     static HvlabException Unreadable(string why) =>
-        new("bad-words", $"cannot read standard input: {why}", ErrorCategory.ReadError) { ExitCode = HvlabException.ExitUsage };
+        new("usage-error", $"cannot read standard input: {why}", ErrorCategory.ReadError) { ExitCode = HvlabException.ExitUsage };
 }

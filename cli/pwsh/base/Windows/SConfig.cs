@@ -12,7 +12,7 @@ public sealed class InvokeSConfigCommand : HvlabCmdlet
     protected override void Process()
     {
         if (Environment.GetEnvironmentVariable("HVLAB_JSON") != null)
-            throw new HvlabException("bad-words", "a menu is for people: leave out --json, or use hvlab sconfig NODE --json");
+            throw new HvlabException("usage-error", "a menu is for people: leave out --json, or use hvlab sconfig NODE --json");
         using var menu = HvlabProgram.Start("sconfig", $"--api={Api.Url}", "--", Node.Current);
         try
         {

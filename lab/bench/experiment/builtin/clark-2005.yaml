@@ -6,7 +6,7 @@ fixed:
   workload: "uniform:rate=47MB/s,set=11MiB"
   policy: "2008r2:rounds={iterations}"
   downtime: 1ms
-  marking: round
+  clear_dirty: round
 factors:
   link: [128Mbit/s, 256Mbit/s, 512Mbit/s]
   iterations: [1, 2, 3, 4]

@@ -5,4 +5,4 @@ cases:
   - {name: 8 MiB, delta: 8MiB}
   - {name: 64 MiB, delta: 64MiB}
   - {name: 256 MiB, delta: 256MiB}
-  - {name: "64 MiB, marks taken when sent", delta: 64MiB, marking: sent}
+  - {name: "64 MiB, marks taken when sent", delta: 64MiB, clear_dirty: sent}

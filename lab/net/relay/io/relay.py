@@ -147,7 +147,7 @@ class Relay:
                 path_count = self.switch.wires.set_faults(faults, self.switch.now())
                 self._baselines = [(fault, count(fault)) for fault in faults]
                 self.switch.deliver_due()
-                return {"ways": path_count}
+                return {"paths": path_count}
             case "hits":
                 return {"hits": [count(fault) - before for fault, before in self._baselines]}
             case "counters":
@@ -158,7 +158,7 @@ class Relay:
     def _counter_rows(self) -> list[dict[str, Any]]:
         return [
             {
-                **{"network": network, "host": host, "way": direction, "kind": kind.value},
+                **{"network": network, "host": host, "direction": direction, "kind": kind.value},
                 **dataclasses.asdict(counters),
             }
             for network, host, direction, kind, counters in self.switch.wires.nic_counters()

@@ -90,7 +90,8 @@ EXEMPT: Mapping[str, Mapping[str, str]] = {
     "it may hold a secret": {"vm": "append command files"},
     "it is measured, or reported by a node or a guest": {
         "vm": """
-            uptime_s steps dirty_bytes_per_s busy_processors sent_bytes_per_s disk_io running holds
+            uptime_s steps dirty_bytes_per_s busy_processors sent_bytes_per_s disk_io running
+            pause_reasons
             ready listening guest_contact heartbeat guest_name guest_addresses accelerator processor
             memory_assigned_bytes memory_demand_bytes memory_status
         """,

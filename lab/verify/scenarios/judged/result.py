@@ -147,9 +147,9 @@ class ChaosResult:
     @property
     def verdict(self) -> Verdict:
         on_evidence = overall_verdict(self.evidence)
-        if self.failure or on_evidence is finding.Verdict.BROKEN:
+        if self.failure or on_evidence is finding.Verdict.VIOLATED:
             return Verdict.FAIL
-        is_shown = on_evidence is finding.Verdict.KEPT and not self.inconclusive_reason
+        is_shown = on_evidence is finding.Verdict.HOLDS and not self.inconclusive_reason
         return Verdict.PASS if is_shown else Verdict.INCONCLUSIVE
 
     @property

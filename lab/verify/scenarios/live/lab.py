@@ -16,7 +16,7 @@ from lab.verify.scenarios.live.speed import faster_topology
 from lab.verify.scenarios.script import Line, Script, ScriptError
 from lab.verify.scenarios.translation import split_options
 from lab.verify.scenarios.triggers import Trigger
-from protocol.migration_options import Marking
+from protocol.migration_options import DirtyClearing
 from protocol.names import Fill, LinuxGuest, QuorumMode, Step, VmSpec
 from protocol.workload import format_workload, parse_workload
 
@@ -95,13 +95,13 @@ SERVICE_GUEST = VmSpec(16 * MIB, parse_workload("service"), Fill.RANDOM, 7, swit
 MANY_ROUNDS = (("rate_bytes_per_s", 40_000_000),)
 """Ten rounds of 0.4 s each: long enough to observe a round and inject a fault."""
 
-LONG_ROUNDS = (("rate_bytes_per_s", 16_000_000), ("marking", Marking.ROUND.value))
+LONG_ROUNDS = (("rate_bytes_per_s", 16_000_000), ("clear_dirty", DirtyClearing.ROUND.value))
 """Rounds of one second each, since no page is deferred to the next round.
 
 Progress is reported every 0.2 s.
 """
 
-LONG_LINUX_ROUNDS = (LONG_ROUNDS[0], ("marking", Marking.SENT.value))
+LONG_LINUX_ROUNDS = (LONG_ROUNDS[0], ("clear_dirty", DirtyClearing.SENT.value))
 """This defers no page either, and suits a node that compares the guest's pages with a copy."""
 
 LONG_SWITCHOVER = (("rate_bytes_per_s", 12_000_000), ("downtime_s", 10.0))

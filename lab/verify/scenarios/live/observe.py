@@ -84,7 +84,7 @@ class LabObserver:
             return None, ""  # the coordinator has not loaded its store yet
         rows = StoredState(
             {row["name"]: row["node"] for row in vms},
-            tuple(sorted(view["members"])) if view["holds"] else (),
+            tuple(sorted(view["members"])) if view["committed"] else (),
             tuple(sorted(row["name"] for row in nodes)),
             quorum["mode"],
             {row["attempt"]: row["decision"] for row in attempts},

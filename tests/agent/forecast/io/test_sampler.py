@@ -66,11 +66,11 @@ async def test_sampled_file_pages_compress_and_random_pages_do_not(tmp_path: Pat
         await with_guest(source, spec_of(4 << 20, Workload("idle"), Fill.RANDOM))
         await with_guest(other, spec_of(4 << 20, Workload("idle"), Fill.FILES))
 
-        noise = await sampled(source, order(travel=packs))
-        text = await sampled(other, order(travel=packs))
+        noise = await sampled(source, order(transfer_options=packs))
+        text = await sampled(other, order(transfer_options=packs))
 
-        assert noise.packed_share > 0.95
-        assert text.packed_share < 0.7
+        assert noise.compressed_share > 0.95
+        assert text.compressed_share < 0.7
 
 
 async def test_migration_stops_sampling_and_partial_result_is_reported(tmp_path: Path) -> None:
@@ -98,7 +98,9 @@ async def send_sampled_round(source, other, options):
     other.target.reserve(reserve_order(WRITER))
     await other.wait_for(ReserveDone)
     answers = asyncio.Queue()
-    Sampler(source.vms, answers.put_nowait, source.spawn).sample(order(20.0, travel=options))
+    Sampler(source.vms, answers.put_nowait, source.spawn).sample(
+        order(20.0, transfer_options=options)
+    )
     source.source.connect(connect_order(other))
     await source.wait_for(Connected)
     source.source.send_round(SendRound(A, 0))

@@ -66,11 +66,13 @@ def memory_of(machine: Machine) -> VmMemory:
     return memory
 
 
-async def comes_back(source: Machine, target: Machine, travel: MigrationOptions) -> RoundRecord:
+async def comes_back(
+    source: Machine, target: Machine, transfer_options: MigrationOptions
+) -> RoundRecord:
     """Run round 0 of the return migration."""
     reserve = reserve_order(SPEC, BACK)
-    connect = replace(connect_order(target, BACK), options=travel)
-    if travel.encrypted:
+    connect = replace(connect_order(target, BACK), options=transfer_options)
+    if transfer_options.encrypted:
         reserve, connect = encrypted(reserve, connect, source, target)
     target.target.reserve(reserve)
     await target.wait_for(ReserveDone)
@@ -89,10 +91,10 @@ async def comes_back(source: Machine, target: Machine, travel: MigrationOptions)
 async def test_return_migration_sends_only_changed_pages(
     tmp_path: Path, compress: Compress, streams: int, checked: bool
 ) -> None:
-    travel = MigrationOptions(streams, compress, kept=True, checked=checked)
+    transfer_options = MigrationOptions(streams, compress, reuse=True, checked=checked)
     async with left_behind(tmp_path, 1 << 30) as (here, there):
-        record = await comes_back(there, here, travel)
-        assert record.kept_pages == PAGES - len(CHANGED)
+        record = await comes_back(there, here, transfer_options)
+        assert record.cached_pages == PAGES - len(CHANGED)
         assert record.pages == PAGES
         assert record.wire_bytes < 0.05 * PAGES * PAGE_BYTES
         assert here.kept.kept_bytes == 0
@@ -101,28 +103,28 @@ async def test_return_migration_sends_only_changed_pages(
 @needs_program("openssl", "openssl")
 async def test_image_cache_works_with_encrypted_migration(tmp_path: Path) -> None:
     async with left_behind(tmp_path, 1 << 30) as (here, there):
-        record = await comes_back(there, here, MigrationOptions(2, kept=True, encrypted=True))
-        assert record.kept_pages == PAGES - len(CHANGED)
+        record = await comes_back(there, here, MigrationOptions(2, reuse=True, encrypted=True))
+        assert record.cached_pages == PAGES - len(CHANGED)
 
 
 async def test_zeroed_pages_overwrite_cached_image(tmp_path: Path) -> None:
     async with left_behind(tmp_path, 1 << 30) as (here, there):
         memory_of(there).array[CHANGED] = 0
-        record = await comes_back(there, here, MigrationOptions(kept=True))
+        record = await comes_back(there, here, MigrationOptions(reuse=True))
         assert record.zero_pages == len(CHANGED)
 
 
 async def test_all_pages_are_sent_when_cache_option_is_off(tmp_path: Path) -> None:
     async with left_behind(tmp_path, 1 << 30) as (here, there):
         record = await comes_back(there, here, MigrationOptions())
-        assert record.kept_pages == 0
+        assert record.cached_pages == 0
 
 
 async def test_all_pages_are_sent_when_cache_budget_is_zero(tmp_path: Path) -> None:
     async with left_behind(tmp_path, 0) as (here, there):
         assert here.kept.kept_bytes == 0
-        record = await comes_back(there, here, MigrationOptions(kept=True))
-        assert record.kept_pages == 0
+        record = await comes_back(there, here, MigrationOptions(reuse=True))
+        assert record.cached_pages == 0
 
 
 async def test_vm_destroyed_without_migrating_leaves_no_cached_image(tmp_path: Path) -> None:

@@ -55,10 +55,10 @@ async def greeter(networks: Sequence[str], refused: str = "") -> AsyncIterator[i
             sock.close()
 
 
-def order_of(port: int, travel: MigrationOptions) -> Connect:
+def order_of(port: int, transfer_options: MigrationOptions) -> Connect:
     endpoint = Endpoint(tuple(THEIRS.items()), 1, port)
     target = Member(NodeName("node2"), THERE, endpoint)
-    return Connect(CLUSTER, A, VM, E, HERE, target, NETWORKS, TOKEN, travel)
+    return Connect(CLUSTER, A, VM, E, HERE, target, NETWORKS, TOKEN, transfer_options)
 
 
 def networks_of(streams: Streams) -> list[str]:

@@ -28,7 +28,7 @@ from agent.migration.io.dirty_pages import DirtyPages
 from agent.migration.io.precopy import RoundRequest, finish_round, run_round
 from agent.migration.stream.io.receiver import PageReceiver, RoundReceived, StreamEvent
 from agent.migration.stream.io.sender import PageSender
-from protocol.migration_options import Marking
+from protocol.migration_options import DirtyClearing
 from protocol.names import PAGE_BYTES, AttemptId
 from tests.support.agent.migration_dirty_pages import PAGES, Write, markings, tracked, trackers
 
@@ -42,7 +42,7 @@ passes = st.lists(st.lists(some_pages, max_size=40), min_size=1, max_size=4)
 @trackers
 @markings
 def test_copy_matches_memory_after_final_round_for_any_write_pattern(
-    kind: str, marking: Marking
+    kind: str, clear_dirty: DirtyClearing
 ) -> None:
     with closing(VmMemory.create("test", PAGES * PAGE_BYTES)) as memory:
         memory.populate()
@@ -52,7 +52,7 @@ def test_copy_matches_memory_after_final_round_for_any_write_pattern(
             @given(passes, st.integers(1, 40), st.integers(1, 3))
             def check(script: list[list[list[int]]], batch_pages: int, streams: int) -> None:
                 copy = np.full_like(memory.array, 7)
-                dirty = DirtyPages(tracker, marking, PAGES)
+                dirty = DirtyPages(tracker, clear_dirty, PAGES)
                 for number, writes in enumerate(script):
                     guest = iter(writes)
                     copy_pass(dirty, number, copy, memory, batch_pages, streams, guest, write)
@@ -99,7 +99,7 @@ def test_peek_marking_defers_redirtied_pages_to_next_round(kind: str) -> None:
     with closing(VmMemory.create("test", PAGES * PAGE_BYTES)) as memory:
         memory.populate()
         with tracked(kind, memory) as (tracker, write):
-            dirty = DirtyPages(tracker, Marking.PEEK, PAGES)
+            dirty = DirtyPages(tracker, DirtyClearing.PEEK, PAGES)
             runs = dirty.begin(0, is_last=False)
             ready = dirty.batch_filter(is_last=False)
             assert ready is not None
@@ -117,8 +117,8 @@ def test_sent_marking_does_not_resend_page_written_before_sending(
     with closing(VmMemory.create("test", PAGES * PAGE_BYTES)) as memory:
         memory.populate()
         with tracked(kind, memory) as (tracker, write):
-            for marking, again in ((Marking.ROUND, [9, 40]), (Marking.SENT, [9])):
-                dirty = DirtyPages(tracker, marking, PAGES)
+            for clear_dirty, again in ((DirtyClearing.ROUND, [9, 40]), (DirtyClearing.SENT, [9])):
+                dirty = DirtyPages(tracker, clear_dirty, PAGES)
                 runs = dirty.begin(0, is_last=False)
                 ready = dirty.batch_filter(is_last=False) or (lambda batch: batch)
                 first, second = batches(runs, PAGES // 2 - 10)[:2]
@@ -198,7 +198,7 @@ def live(memory: VmMemory, marked: DirtyMap, command_fd: int, says: int) -> None
 @markings
 @pytest.mark.parametrize("streams", [1, 2])
 def test_memory_of_continuously_writing_guest_arrives_intact(
-    kind: str, marking: Marking, streams: int
+    kind: str, clear_dirty: DirtyClearing, streams: int
 ) -> None:
     pages = 3000
     arrivals: queue.Queue[StreamEvent] = queue.Queue()
@@ -212,7 +212,7 @@ def test_memory_of_continuously_writing_guest_arrives_intact(
         tracker: DirtyTracker = MapTracker(marked)
         if kind == KERNEL:
             tracker = KernelTracker(guest.pid, guest.address, pages)
-        dirty = DirtyPages(tracker, marking, pages)
+        dirty = DirtyPages(tracker, clear_dirty, pages)
         pairs = [socket.socketpair() for _ in range(streams)]
         written = np.zeros(pages, np.bool_)
         receivers = [
@@ -245,7 +245,7 @@ def test_memory_of_continuously_writing_guest_arrives_intact(
         guest.end()
         marked.close()
     assert records[-1].dirty_pages_at_end == 0
-    assert all(record.pages + record.left_pages <= pages for record in records)
+    assert all(record.pages + record.deferred_pages <= pages for record in records)
     assert all(record.cpu_s > 0 for record in records)
-    if marking is not Marking.PEEK:
-        assert not any(record.left_pages for record in records)
+    if clear_dirty is not DirtyClearing.PEEK:
+        assert not any(record.deferred_pages for record in records)

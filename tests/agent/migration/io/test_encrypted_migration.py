@@ -43,7 +43,9 @@ pytestmark = needs_program("openssl", "openssl")
 SMALL = spec_of(8 << 20, Workload("wave", 20_000_000))
 
 
-async def heard_on_the_wire(tmp_path: Path, travel: MigrationOptions) -> tuple[bytes, bytes]:
+async def heard_on_the_wire(
+    tmp_path: Path, transfer_options: MigrationOptions
+) -> tuple[bytes, bytes]:
     """Migrate a VM; return one unmodified page and all captured traffic."""
     async with machines(tmp_path) as (here, there):
         await with_guest(here, SMALL)
@@ -52,8 +54,8 @@ async def heard_on_the_wire(tmp_path: Path, travel: MigrationOptions) -> tuple[b
             reserve, connect = reserve_order(SMALL), connect_order(there)
             endpoint = replace(connect.target.endpoint, addresses=((LAN, relay.address),))
             target = replace(connect.target, endpoint=endpoint)
-            connect = replace(connect, target=target, options=travel)
-            if travel.encrypted:
+            connect = replace(connect, target=target, options=transfer_options)
+            if transfer_options.encrypted:
                 reserve, connect = encrypted(reserve, connect, here, there)
             there.target.reserve(reserve)
             await there.wait_for(ReserveDone)

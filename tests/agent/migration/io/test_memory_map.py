@@ -18,11 +18,11 @@ def cells(shares):
 
 @trackers
 @markings
-async def test_the_map_follows_the_rounds_and_keeps_the_dirty_bits(kind, marking):
+async def test_the_map_follows_the_rounds_and_keeps_the_dirty_bits(kind, clear_dirty):
     with closing(VmMemory.create("test", PAGES * PAGE_BYTES)) as memory:
         memory.populate()
         with tracked(kind, memory) as (tracker, write):
-            dirty = DirtyPages(tracker, marking, PAGES)
+            dirty = DirtyPages(tracker, clear_dirty, PAGES)
             dirty.begin(0, is_last=False)
             select = dirty.batch_filter(is_last=False) or (lambda batch: batch)
             select(Runs(np.array([0]), np.array([40])))

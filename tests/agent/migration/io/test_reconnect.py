@@ -33,7 +33,7 @@ from agent.migration.reconnect_events import (
 )
 from protocol.codec import LENGTH, decode, encode_frame
 from protocol.messages import Abandoned, RoundRecord, StreamHello
-from protocol.migration_options import Compress, Marking, MigrationOptions
+from protocol.migration_options import Compress, DirtyClearing, MigrationOptions
 from protocol.names import Hold, NetworkName, Verify, Workload
 from tests.agent.io.machine import (
     CLUSTER,
@@ -86,20 +86,20 @@ class Lab:
     there: Patient
     relay: Relay
 
-    def order(self, travel: MigrationOptions, *networks: NetworkName) -> Connect:
+    def order(self, transfer_options: MigrationOptions, *networks: NetworkName) -> Connect:
         """Build the connect order; the first network goes through the relay."""
         order = connect_order(self.there)
         addresses = ((LAN, self.relay.address), (SAN, "127.88.2.2"))
         endpoint = replace(order.target.endpoint, addresses=addresses)
         target = replace(order.target, endpoint=endpoint)
-        return replace(order, target=target, networks=networks or (LAN,), options=travel)
+        return replace(order, target=target, networks=networks or (LAN,), options=transfer_options)
 
-    def orders(self, travel: MigrationOptions, *networks: NetworkName) -> Orders:
-        both = reserve_order(BUSY), self.order(travel, *networks)
-        return encrypted(*both, self.here, self.there) if travel.encrypted else both
+    def orders(self, transfer_options: MigrationOptions, *networks: NetworkName) -> Orders:
+        both = reserve_order(BUSY), self.order(transfer_options, *networks)
+        return encrypted(*both, self.here, self.there) if transfer_options.encrypted else both
 
-    async def connected(self, travel: MigrationOptions, *networks: NetworkName) -> None:
-        reserve, connect = self.orders(travel, *networks)
+    async def connected(self, transfer_options: MigrationOptions, *networks: NetworkName) -> None:
+        reserve, connect = self.orders(transfer_options, *networks)
         self.there.target.reserve(reserve)
         await self.there.wait_for(ReserveDone)
         self.here.source.connect(connect)
@@ -156,11 +156,11 @@ async def lab(tmp_path: Path) -> AsyncIterator[Lab]:
 
 
 PLAIN = MigrationOptions(streams=2)
-SLOW = replace(PLAIN, marking=Marking.SENT)
+SLOW = replace(PLAIN, clear_dirty=DirtyClearing.SENT)
 """With `peek`, a slow round defers so many pages that it ends before the bytes of its cut."""
 
 TRAVELS = {
-    **{marking.value: replace(PLAIN, marking=marking) for marking in Marking},
+    **{clear_dirty.value: replace(PLAIN, clear_dirty=clear_dirty) for clear_dirty in DirtyClearing},
     "unchecked": replace(PLAIN, checked=False),
     "one stream": MigrationOptions(streams=1),
     "zstd": replace(SLOW, compress=Compress.ZSTD),
@@ -170,19 +170,19 @@ TRAVELS = {
 
 
 @pytest.mark.parametrize("networks", [(LAN,), (LAN, SAN)], ids=["one network", "two networks"])
-@pytest.mark.parametrize("travel", TRAVELS.values(), ids=TRAVELS)
+@pytest.mark.parametrize("transfer_options", TRAVELS.values(), ids=TRAVELS)
 @pytest.mark.slow
 async def test_interrupted_round_resumes_from_received_pages(
-    lab: Lab, travel: MigrationOptions, networks: tuple[NetworkName, ...]
+    lab: Lab, transfer_options: MigrationOptions, networks: tuple[NetworkName, ...]
 ) -> None:
-    await lab.connected(travel, *networks)
+    await lab.connected(transfer_options, *networks)
 
-    await lab.broken(0, (24 if travel.compress is Compress.ZSTD else 88) * MIB)
+    await lab.broken(0, (24 if transfer_options.compress is Compress.ZSTD else 88) * MIB)
     network = await lab.again(0)
     first = await lab.sent(0)
 
     assert network == networks[-1]
-    assert first.pages + first.left_pages >= BUSY.pages
+    assert first.pages + first.deferred_pages >= BUSY.pages
     assert first.wire_bytes < BUSY.memory_bytes + BUFFERED_BYTES, "what had arrived was sent again"
     if network == LAN:
         await lab.broken(1, MIB // 8)
@@ -199,7 +199,7 @@ async def test_round_survives_repeated_interruptions(lab: Lab) -> None:
         await lab.again(0)
     record = await lab.sent(0)
 
-    assert record.pages + record.left_pages >= BUSY.pages
+    assert record.pages + record.deferred_pages >= BUSY.pages
     await lab.switched(1)
 
 

@@ -23,7 +23,7 @@ from agent.migration.io import handshake, used_pages
 from agent.migration.io.dialer import open_streams
 from agent.migration.postcopy.events import PostcopyDone
 from protocol.errors import BadBatch
-from protocol.migration_options import Marking, MigrationOptions
+from protocol.migration_options import DirtyClearing, MigrationOptions
 from protocol.names import PAGE_BYTES, AttemptId, Fill, Hold, Verify, Workload
 from tests.agent.io.machine import (
     LAN,
@@ -101,14 +101,14 @@ async def test_only_the_memory_in_use_is_sent_and_allocated(tmp_path):
         assert memory(here).in_use_bytes == memory(there).in_use_bytes == 8 << 20
 
 
-@pytest.mark.parametrize("marking", list(Marking))
+@pytest.mark.parametrize("clear_dirty", list(DirtyClearing))
 @pytest.mark.parametrize("tracker", [pytest.param(KERNEL, marks=needs_kernel_tracking), MAP])
 async def test_pages_first_written_during_and_after_a_migration_are_kept(
-    tmp_path, tracker, marking
+    tmp_path, tracker, clear_dirty
 ):
     async with pair(tmp_path, tracker=tracker) as (here, there):
         await with_guest(here, GROWING)
-        await connect(here, there, GROWING, marking=marking)
+        await connect(here, there, GROWING, clear_dirty=clear_dirty)
         for number in range(3):
             await works(here)
             here.source.send_round(SendRound(A, number))
@@ -157,12 +157,12 @@ async def test_pages_given_back_are_zero_in_a_cached_image(tmp_path, kept):
         memory(there).release(runs_from_ranges([(5, 700)]))
         memory(there).array[9000, 1] = 1
 
-        await connect(there, here, spec, back, kept=kept)
+        await connect(there, here, spec, back, reuse=kept)
         memory(there).release(runs_from_ranges([(1000, 1010)]))
         record = await finish(there, here, 0, back)
 
         assert len(contents(here)) == 2048 - 695 - 10 + 1
-        assert record.kept_pages == kept * (2048 - 695 - 10)
+        assert record.cached_pages == kept * (2048 - 695 - 10)
 
 
 async def test_target_refuses_pages_in_use_that_do_not_fit_its_machine(tmp_path):

@@ -23,7 +23,7 @@ def test_overlapping_waits_count_once(meter):
 
     record = meter.record(8.0)
     assert record.guest_wait_s == 3
-    assert record.awaited_pages == 2
+    assert record.faulted_pages == 2
     assert record.resumed == 0
 
 
@@ -37,7 +37,7 @@ def test_wait_that_begins_during_a_break_counts_in_full(meter):
     record = meter.record(10.0)
     assert record.guest_wait_s == 7
     assert record.resumed == 1
-    assert record.stood_s == 8
+    assert record.stalled_s == 8
     assert record.seconds == 2
 
 
@@ -46,7 +46,7 @@ def test_break_counts_although_the_old_connection_delivers_first(meter):
     meter.on_connected()
     meter.on_pages(np.array([2]), 0, 12.5)
 
-    assert meter.record(13.0).stood_s == 12.5
+    assert meter.record(13.0).stalled_s == 12.5
 
 
 def test_wait_that_has_not_ended_counts(meter):

@@ -172,11 +172,13 @@ def test_only_gaps_up_to_the_given_size_are_discarded_too() -> None:
     assert wire.pages_to_discard(dirty, SPEC, 2).numbers().tolist() == [5, 6, 7, 8, 12]
 
 
-@pytest.mark.parametrize(("most_pages", "travel"), [(1, [0]), (2, [0, 40, 41])])
-def test_late_pages_are_sent_unless_they_exceed_limit(most_pages: int, travel: list[int]) -> None:
+@pytest.mark.parametrize(("most_pages", "transfer_options"), [(1, [0]), (2, [0, 40, 41])])
+def test_late_pages_are_sent_unless_they_exceed_limit(
+    most_pages: int, transfer_options: list[int]
+) -> None:
     unsent, named = runs_of({0, 10, 40, 41}), runs_of({10})
 
     late = wire.split_late_pages(unsent, named, SPEC, most_pages)
 
-    assert late.to_send.numbers().tolist() == travel
-    assert late.absent.numbers().tolist() == ([] if 40 in travel else [40, 41])
+    assert late.to_send.numbers().tolist() == transfer_options
+    assert late.absent.numbers().tolist() == ([] if 40 in transfer_options else [40, 41])

@@ -122,7 +122,7 @@ async def test_old_records_are_not_in_memory_but_answer_every_query(store):
         assert await numbers(bench, "vm=quiet") == await numbers(bench, "outcome=failed") == [2]
         old, recent = await bench.get("/attempts/1"), await bench.get(f"/attempts/{NEWEST}")
         assert (old["state"], old["outcome"], old.keys()) == ("Closed", "completed", recent.keys())
-        assert "Migration 1 of busy" in (await bench.get("/attempts/1/why"))["sentence"]
+        assert "Migration 1 of busy" in (await bench.get("/attempts/1/why"))["message"]
         assert (await bench.get("/vms/quiet/why"))["attempt"] == 2
         assert (await bench.post("/attempts/1/cancel"))[1]["error"]["code"] == "attempt-decided"
         assert (await bench.get("/attempts/1/memory"))["error"]["code"] == "attempt-ended"

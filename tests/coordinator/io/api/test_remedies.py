@@ -179,7 +179,7 @@ def refusals_with_remedies(situation):
                 remaining[:] = [each for each in remaining if not is_like(each, request)]
                 return
             if refusal.remedies:
-                found[refusal.sentence, refusal.remedies] = request, refusal
+                found[refusal.message, refusal.remedies] = request, refusal
 
     while remaining:
         in_new_cluster(situation, send_until_one_is_accepted)
@@ -198,7 +198,7 @@ def problem_of(situation, request, remedy):
             except CliError as error:
                 return f"{request}: {first}\n  but {command} fails: {error}"
         second = await refusal_of(request, api)
-        if second and (second.sentence == first.sentence or remedy in second.remedies):
+        if second and (second.message == first.message or remedy in second.remedies):
             return f"{request}: {first}\n  but after {remedy.actions}: {second}"
         return None
 

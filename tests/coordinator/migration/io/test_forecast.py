@@ -30,14 +30,14 @@ async def test_estimate_passes_options_to_agent_and_matches_schema() -> None:
         status, reply = await bench.call(
             "POST",
             "/vms/sql01/estimate",
-            json={"to": "node2", "rate": "118MB/s", "window": "2s", "marking": "round"},
+            json={"to": "node2", "rate": "118MB/s", "window": "2s", "clear_dirty": "round"},
         )
 
         assert status == 200, reply
         check_shape(forecast.Estimate, reply)
         (order,) = [message for message in node.received if isinstance(message, SampleWrites)]
         assert (order.longest_s, order.options.rate_bytes_per_s) == (2.0, 118_000_000)
-        assert order.options.marking.value == "round"
+        assert order.options.clear_dirty.value == "round"
         assert reply["target"] == "node2"
 
 
@@ -72,7 +72,7 @@ async def test_drain_estimate_matches_schema() -> None:
         ("/vms/sql01/estimate", {"window": "31s"}, 422, "Invalid field 'window'"),
         ("/vms/sql01/estimate", {"window": "soon"}, 422, "Invalid field 'window'"),
         ("/vms/sql01/estimate", {"rate": "fast"}, 422, "Invalid field 'rate'"),
-        ("/vms/sql01/estimate", {"marking": "never"}, 422, "Invalid field 'marking'"),
+        ("/vms/sql01/estimate", {"clear_dirty": "never"}, 422, "Invalid field 'clear_dirty'"),
         ("/vms/sql01/estimate", {"verify": "full"}, 422, "verify"),
         ("/nodes/node9/estimate", {}, 404, "node9"),
     ],

@@ -23,14 +23,14 @@ async def test_options_accept_units_and_are_returned_in_bytes_and_seconds() -> N
         _, asked = await bench.post(
             "/vms/sql01/migrate",
             **{"to": "node2", "streams": 2, "compress": "auto", "level": 3, "delta": "64MiB"},
-            **{"kept": True, "checksum": False, "stripe": True, "marking": "sent"},
+            **{"reuse": True, "checksum": False, "stripe": True, "clear_dirty": "sent"},
             **{"rate": "118MB/s", "downtime": "20ms", "priority": "high", "encrypt": True},
         )
         record = await bench.until(f"/attempts/{asked['attempt']}", live=None)
 
-    assert record["travel"] == {
-        **{"streams": 2, "compress": "auto", "level": 3, "delta_bytes": 64 << 20, "kept": True},
-        **{"checked": False, "stripe": True, "marking": "sent"},
+    assert record["transfer_options"] == {
+        **{"streams": 2, "compress": "auto", "level": 3, "delta_bytes": 64 << 20, "reuse": True},
+        **{"checked": False, "stripe": True, "clear_dirty": "sent"},
         **{"rate_bytes_per_s": 118_000_000, "downtime_s": 0.02, "encrypted": True},
     }
     assert (record["priority"], record["queued_s"]) == ("high", 0.0)
@@ -41,14 +41,14 @@ async def test_options_accept_units_and_are_returned_in_bytes_and_seconds() -> N
     [
         ({"streams": 17}, "streams is 17; it must be 1 to 16."),
         ({"streams": 10**30}, "streams"),
-        ({"rate": "5B/s"}, "at least 1000000"),
+        ({"rate": "5B/s"}, "at least 1 MB/s"),
         ({"rate": "fast"}, "such as 50MB/s"),
         ({"delta": "-1MiB"}, "must not be negative"),
         ({"downtime": "soon"}, "such as 20ms"),
         ({"downtime": 4000}, "0 to 3600"),
         ({"compress": "gzip"}, "off, auto or zstd"),
         ({"priority": "highest"}, "high, medium or low"),
-        ({"kept": "yes"}, "true or false"),
+        ({"reuse": "yes"}, "true or false"),
     ],
 )
 async def test_invalid_migration_option_is_refused(fields: dict[str, Any], fragment: str) -> None:
@@ -87,7 +87,7 @@ async def test_node_rate_limit_caps_its_migrations() -> None:
         record = await bench.until(f"/attempts/{asked['attempt']}", live=None)
 
         assert (status, node["migration_rate_bytes_per_s"]) == (200, 50_000_000)
-        assert record["travel"]["rate_bytes_per_s"] == 50_000_000
+        assert record["transfer_options"]["rate_bytes_per_s"] == 50_000_000
         status, body = await bench.call("PUT", where, json={"rate": 7})
         assert (status, body["error"]["code"]) == (422, "bad-rate")
         status, _ = await bench.call("PUT", "/nodes/x/migration-rate", json={"rate": 0})

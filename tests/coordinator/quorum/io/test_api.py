@@ -126,11 +126,11 @@ async def test_a_cluster_is_formed_with_a_witness_and_a_personality(tmp_path: Pa
 @pytest.mark.parametrize(
     ("body", "status", "wrong"),
     [
-        ({"nodes": ["node1"]}, 422, "Missing field 'oath'"),
-        ({"nodes": ["node1"], "oath": "yes"}, 422, "Invalid field 'oath'"),
-        ({"nodes": [], "oath": True}, 422, "Invalid field 'nodes'"),
-        ({"oath": True}, 422, "Missing field 'nodes'"),
-        ({"nodes": ["node1"], "oath": True}, 409, "already has quorum"),
+        ({"nodes": ["node1"]}, 422, "Missing field 'confirm'"),
+        ({"nodes": ["node1"], "confirm": "yes"}, 422, "Invalid field 'confirm'"),
+        ({"nodes": [], "confirm": True}, 422, "Invalid field 'nodes'"),
+        ({"confirm": True}, 422, "Missing field 'nodes'"),
+        ({"nodes": ["node1"], "confirm": True}, 409, "already has quorum"),
     ],
 )
 async def test_force_quorum_requires_nodes_confirmation_and_lost_quorum(

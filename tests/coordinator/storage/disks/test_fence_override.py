@@ -37,7 +37,7 @@ def test_unfenced_disk_stays_offline_without_confirmation() -> None:
     assert world.row("vm/sql01")["live"] is False
     refusal = world.ask(ForceDisk("Volume1", False))
     assert isinstance(refusal, Declined)
-    assert (refusal.status, refusal.code) == (409, "oath-missing")
+    assert (refusal.status, refusal.code) == (409, "confirmation-missing")
     assert f"The keys of {incarnation} have not been removed from Cluster Disk 1" in refusal.message
     assert disk_row(world, disk)["state"] == "Offline"
     assert 9075 not in world.events()

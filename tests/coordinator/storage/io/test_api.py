@@ -217,7 +217,7 @@ async def test_unknown_disk_or_volume_returns_404() -> None:
             ("POST", "/volumes/ghost/check", None),
             ("POST", "/volumes/ghost/maintenance", {"on": True}),
             ("POST", "/disks/ghost/owner", {}),
-            ("POST", "/disks/ghost/force", {"oath": True}),
+            ("POST", "/disks/ghost/force", {"confirm": True}),
         ):
             status, reply = await bench.call(method, path, json=body)
             assert status == 404, (path, reply)

@@ -67,7 +67,7 @@ def test_html_report_escapes_text_from_nodes() -> None:
     }
     row = {
         **{"report": "R", "nodes": ["<b>"], "begun_at": 1.0, "ended_at": 2.0, "tests": [test]},
-        **{"result": "ClusterApproved", "sentence": "S"},
+        **{"result": "ClusterApproved", "message": "S"},
         "categories": [{"category": "Network", "result": "Warning"}],
     }
 

@@ -26,7 +26,7 @@ from tests.support.lab.experiment_design import load
         ("action: pause-guest", "does not notice"),
         ("action: kill-guest, workload: idle", "no process"),
         ("vms: 0", "1 to 256"),
-        ("vms: 2, kept: true", "cannot use kept"),
+        ("vms: 2, reuse: true", "cannot use reuse"),
         ("redirected: true", "no disk"),
         ("disk: big", "big"),
         ("disk: 1000TiB", "2040GiB"),

@@ -79,7 +79,7 @@ def test_rate_that_a_link_leaves_the_migration(conditions, classes, rate):
 
 def test_theory_counts_the_memory_in_use_and_has_no_answer_for_a_fast_writer():
     idle = Case("", 10**9, conditions=Conditions(memory_in_use=10**7))
-    writer = Case("", 10**9, "uniform:rate=20MB/s,set=8MiB", options={"marking": "round"})
+    writer = Case("", 10**9, "uniform:rate=20MB/s,set=8MiB", options={"clear_dirty": "round"})
 
     assert expected_copy_s(idle, 1e7) == 1
     assert expected_copy_s(writer, 1e7) is None

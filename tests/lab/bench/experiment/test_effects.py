@@ -17,12 +17,14 @@ from lab.common.errors import LabError
 from tests.support.lab.experiment_design import load
 from tests.support.lab.experiment_runs import around, runs_of
 
-ROUND = dict.fromkeys(("packed_pages", "delta_pages", "kept_pages", "throttle", "resumed_over"))
+ROUND = dict.fromkeys(
+    ("compressed_pages", "delta_pages", "cached_pages", "throttle", "resumed_over")
+)
 TRAVEL = {
     "streams": 1,
     "compress": "off",
     "delta_bytes": 0,
-    "kept": False,
+    "reuse": False,
     "stripe": False,
     "rate_bytes_per_s": 0,
 }
@@ -36,7 +38,7 @@ def row_of(tmp_path, settings, **facts):
     """Check a migration. Each of `facts` is a field of its record, its round or its options."""
     (case,) = load(tmp_path, f"fixed: {{{settings}}}").cases
     record = {"network": "lan", "steps": {}, "verified": None, "blackout_s": 0.01, **facts}
-    record |= {"rounds": [ROUND | facts], "travel": TRAVEL | facts}
+    record |= {"rounds": [ROUND | facts], "transfer_options": TRAVEL | facts}
     return checked(case, {"copy_s": 1.0}, [record], ["lan", "csv"])
 
 
@@ -45,11 +47,11 @@ def row_of(tmp_path, settings, **facts):
     [
         ("policy: post-copy", {}, {"steps": {"S14": 1.0}}),
         ("policy: auto-converge", {}, {"throttle": 0.2}),
-        ("compress: zstd", {"compress": "zstd"}, {"packed_pages": 1}),
-        ("MigrationCompression: auto", {"compress": "auto"}, {"packed_pages": 1}),
+        ("compress: zstd", {"compress": "zstd"}, {"compressed_pages": 1}),
+        ("MigrationCompression: auto", {"compress": "auto"}, {"compressed_pages": 1}),
         ("level: 3", {}, {"compress": "zstd"}),
         ("delta: 1MiB", {"delta_bytes": 1 << 20}, {"delta_pages": 1}),
-        ("kept: true", {"kept": True}, {"kept_pages": 1}),
+        ("reuse: true", {"reuse": True}, {"cached_pages": 1}),
         ("streams: 3, memory: 32MiB", {"streams": 3}, {"streams": 2}),
         ("stripe: true", {"stripe": True}, {"streams": 2}),
         ("rate: 2MB/s", {"rate_bytes_per_s": 10**6}, {"rate_bytes_per_s": 2 * 10**6}),
@@ -67,7 +69,7 @@ def test_setting_is_named_only_if_it_had_no_effect(tmp_path, settings, without_e
 @pytest.mark.parametrize(
     "settings",
     [
-        "marking: round",
+        "clear_dirty: round",
         "downtime: 9ms, policy: clark",
         "competing_network: lan",
         "duration: 1s",
@@ -208,7 +210,7 @@ def test_compare_judges_and_names_the_plotted_results(tmp_path, plots, blackouts
     compared = compare(old, new, (), 0.1)
 
     assert compared.verdict == verdict
-    assert named in compared.sentence
+    assert named in compared.message
 
 
 def test_comparison_that_judged_nothing_is_no_pass():

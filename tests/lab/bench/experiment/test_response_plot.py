@@ -7,7 +7,7 @@ from lab.common.errors import TopologyError
 from lab.verify.checker.disruptions import Disruption
 from tests.support.lab.experiment_design import load
 
-ROUNDS = [{"seconds": seconds, "stood_s": 0.0} for seconds in (1.0, 0.25, 0.125)]
+ROUNDS = [{"seconds": seconds, "stalled_s": 0.0} for seconds in (1.0, 0.25, 0.125)]
 RECORD = {"asked_at": 100.25, "steps": {"S5": 0.25}, "rounds": ROUNDS, "outcome": "completed"}
 PAUSE = Disruption("web", "pause", 101.75, 0.25, "migration")
 

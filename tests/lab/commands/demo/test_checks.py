@@ -39,11 +39,12 @@ def record(**fields: Any) -> Row:
             {
                 "round": 0,
                 "pages": 1,
-                "left_pages": 1,
+                "deferred_pages": 1,
                 "zero_pages": 0,
                 "wire_bytes": 8192,
                 "seconds": 0.5,
                 "dirty_pages_at_end": 1,
+                "dirty_bytes_per_s": 4096.0,
             }
         ],
         "wire_bytes": 8192,

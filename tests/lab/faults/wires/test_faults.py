@@ -48,7 +48,7 @@ def test_cut_without_a_network_covers_all_shared_networks(lab: LabRecord) -> Non
     [
         ({"network": "cvs"}, "csv"),
         ({"kind": "heartbeats"}, "heartbeat"),
-        ({"way": "outwards"}, "out"),
+        ({"direction": "outwards"}, "out"),
         ({"peer": "n1"}, "no link to itself"),
         ({"peer": "n2", "network": "csv"}, "no matching network in common with n2"),
     ],
@@ -123,5 +123,5 @@ def test_rate_delay_and_loss_faults_coexist(lab: LabRecord) -> None:
 def test_describe_cut_names_hosts_network_class_and_share() -> None:
     whole = Cut(host="n1", network="csv")
     assert describe_cut(whole) == "n1 with all hosts on csv"
-    part = Cut(host="n1", network="csv", peer="n2", way="out", kind="migration", share=0.25)
+    part = Cut(host="n1", network="csv", peer="n2", direction="out", kind="migration", share=0.25)
     assert describe_cut(part) == "n1 to n2 on csv, class migration, 25% of packets"

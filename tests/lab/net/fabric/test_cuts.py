@@ -14,14 +14,14 @@ def test_full_cut_drops_all_traffic_in_both_directions() -> None:
 
 
 def test_cut_can_be_one_way_between_two_hosts() -> None:
-    out = Cut(host="n1", network="csv", peer="n2", way="out")
+    out = Cut(host="n1", network="csv", peer="n2", direction="out")
     assert of(out) == (Rule(in_port="n1/csv", out_port="n2/csv"),)
-    into = Cut(host="n1", network="csv", peer="n2", way="in")
+    into = Cut(host="n1", network="csv", peer="n2", direction="in")
     assert of(into) == (Rule(in_port="n2/csv", out_port="n1/csv"),)
 
 
 def test_class_cut_matches_source_and_target_port() -> None:
-    rules = of(Cut(host="n1", network="csv", way="out", kind="migration"))
+    rules = of(Cut(host="n1", network="csv", direction="out", kind="migration"))
     assert rules == (
         Rule(in_port="n1/csv", transport=TCP, source_port=6600),
         Rule(in_port="n1/csv", transport=TCP, target_port=6600, except_sources=(6600,)),
@@ -29,12 +29,12 @@ def test_class_cut_matches_source_and_target_port() -> None:
 
 
 def test_heartbeat_cut_matches_only_udp() -> None:
-    rules = of(Cut(host="n1", network="csv", way="out", kind="heartbeat"))
+    rules = of(Cut(host="n1", network="csv", direction="out", kind="heartbeat"))
     assert {rule.transport for rule in rules} == {UDP}
 
 
 def test_port_cut_matches_tcp_and_udp() -> None:
-    rules = of(Cut(host="n1", network="csv", way="out", port=7))
+    rules = of(Cut(host="n1", network="csv", direction="out", port=7))
     assert {(rule.transport, rule.source_port or rule.target_port) for rule in rules} == {
         (TCP, 7),
         (UDP, 7),
@@ -42,12 +42,12 @@ def test_port_cut_matches_tcp_and_udp() -> None:
 
 
 def test_full_drop_rules_precede_probabilistic_rules() -> None:
-    some = Cut(host="n1", network="csv", way="out", share=0.5)
+    some = Cut(host="n1", network="csv", direction="out", share=0.5)
     assert [rule.share for rule in of(some, WHOLE)] == [1.0, 1.0, 0.5]
 
 
 def test_new_cut_replaces_only_the_cuts_it_covers() -> None:
-    small = Cut(host="n1", network="csv", kind="heartbeat", way="out")
+    small = Cut(host="n1", network="csv", kind="heartbeat", direction="out")
     other = Cut(host="n2", network="csv", kind="heartbeat")
     assert with_cut((small, other), WHOLE) == (other, WHOLE)
     assert with_cut((WHOLE,), small) == (WHOLE, small)
@@ -64,7 +64,7 @@ def test_healing_removes_only_the_cuts_it_covers() -> None:
 
 
 def test_slowdown_has_rules_that_count_and_drop_nothing() -> None:
-    delay = Cut(host="n1", network="csv", way="out", delay_s=0.1)
+    delay = Cut(host="n1", network="csv", direction="out", delay_s=0.1)
     (rule,) = of(delay)
     assert rule.share == 0
     assert rule.flow == delay.flows["out"]

@@ -63,7 +63,7 @@ def test_every_path_has_a_unique_32_bit_mark() -> None:
 
 
 def test_delay_fault_relays_only_the_paths_it_names() -> None:
-    delay = Cut(host="n1", network="lan", peer="n2", way="out", delay_s=0.02)
+    delay = Cut(host="n1", network="lan", peer="n2", direction="out", delay_s=0.02)
     now = wired(delay)
     assert set(now.detours) - set(wired().detours) == {NetworkPath("lan", "n1", "n2")}
     assert [fault.impairment.delay_s for fault in now.faults] == [0.02]
@@ -71,14 +71,14 @@ def test_delay_fault_relays_only_the_paths_it_names() -> None:
 
 
 def test_drop_rules_precede_relay_rules() -> None:
-    cut = Cut(host="n2", network="late", way="in")
+    cut = Cut(host="n2", network="late", direction="in")
     marks = [rule.mark for rule in wired(cut, Cut(host="n1", network="late", delay_s=1)).rules]
     assert marks[0] == 0
     assert marks == sorted(marks, key=bool)
 
 
 def test_nic_rate_limit_is_applied_by_the_kernel_per_direction() -> None:
-    ends = changed(Cut(host="n1", network="lan", way="out", rate_bytes_per_s=1_000_000))
+    ends = changed(Cut(host="n1", network="lan", direction="out", rate_bytes_per_s=1_000_000))
     assert {end.interface: shape and shape.rate for end, shape in ends.items()} == {
         "lan": 1_000_000
     }
@@ -88,7 +88,7 @@ def test_nic_rate_limit_is_applied_by_the_kernel_per_direction() -> None:
 
 def test_rate_fault_never_raises_the_rate_and_keeps_traffic_classes() -> None:
     assert changed(Cut(host="n1", network="late", rate_bytes_per_s=125_000_000)) == {}
-    ends = changed(Cut(host="n1", network="fast", way="out", rate_bytes_per_s=1_000_000))
+    ends = changed(Cut(host="n1", network="fast", direction="out", rate_bytes_per_s=1_000_000))
     (shape,) = ends.values()
     assert shape is not None
     assert len(shape.classes) == len(TrafficClass)
@@ -97,7 +97,7 @@ def test_rate_fault_never_raises_the_rate_and_keeps_traffic_classes() -> None:
 @pytest.mark.parametrize("fields", [{"kind": "migration"}, {"port": 6600}])
 def test_class_rate_limit_affects_only_that_class(fields: dict[str, str]) -> None:
     cut = Cut.from_dict(
-        {"host": "n1", "network": "lan", "way": "out", "rate_bytes_per_s": 10**6, **fields}
+        {"host": "n1", "network": "lan", "direction": "out", "rate_bytes_per_s": 10**6, **fields}
     )
     (shape,) = changed(cut).values()
     assert shape is not None

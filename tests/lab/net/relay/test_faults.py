@@ -30,15 +30,15 @@ def test_port_cut_selects_every_traffic_class_on_that_port() -> None:
 
 def test_cut_direction_is_relative_to_its_host() -> None:
     for way, hit in (("both", {THERE, BACK}), ("out", {THERE}), ("in", {BACK})):
-        cut = Cut(host="a", network="lan", way=way)  # type: ignore[arg-type]
+        cut = Cut(host="a", network="lan", direction=way)  # type: ignore[arg-type]
         assert set(impairments_by_path(faults_of(cut, DOORS), [THERE, BACK])) == hit
 
 
 def test_faults_on_a_path_combine_and_classes_inherit_the_common_ones() -> None:
     cuts = [
-        Cut(host="a", network="lan", way="out", delay_s=0.02),
-        Cut(host="b", network="lan", way="in", delay_s=0.01),
-        Cut(host="a", network="lan", way="out", share=0.1, kind="heartbeat"),
+        Cut(host="a", network="lan", direction="out", delay_s=0.02),
+        Cut(host="b", network="lan", direction="in", delay_s=0.01),
+        Cut(host="a", network="lan", direction="out", share=0.1, kind="heartbeat"),
     ]
     faults = [fault for cut in cuts for fault in faults_of(cut, DOORS)]
     impairments = impairments_by_path(faults, [THERE, BACK])[THERE]

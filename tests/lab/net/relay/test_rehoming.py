@@ -41,10 +41,10 @@ class Cable:
         self.left = left
         self._ends = {"up": FrameReader(), "down": FrameReader()}
 
-    def carry(self, way: str, messages: Iterable[Message]) -> list[Message]:
+    def carry(self, direction: str, messages: Iterable[Message]) -> list[Message]:
         said = b"".join(map(encode_frame, messages))[: max(0, self.left)]
         self.left -= len(said)
-        return self._ends[way].feed(said)
+        return self._ends[direction].feed(said)
 
 
 class Vm:

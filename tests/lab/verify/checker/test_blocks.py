@@ -148,12 +148,12 @@ RIGHT = {
 
 @pytest.mark.parametrize("history", WRONG.values(), ids=WRONG)
 def test_non_linearizable_history_is_a_violation(history: list[Access]) -> None:
-    assert verdict("I4", history) is Verdict.BROKEN
+    assert verdict("I4", history) is Verdict.VIOLATED
 
 
 @pytest.mark.parametrize("history", RIGHT.values(), ids=RIGHT)
 def test_linearizable_history_passes(history: list[Access]) -> None:
-    assert verdict("I4", history) is Verdict.KEPT
+    assert verdict("I4", history) is Verdict.HOLDS
 
 
 def test_gap_in_recorded_accesses_causes_no_false_violation() -> None:
@@ -168,24 +168,24 @@ def test_unobserved_instance_excuses_unknown_values_but_not_lost_writes() -> Non
     seen += [*runs("node1", 0, 10, epoch=1), *runs("node2", 20, 30, epoch=3)]
     unobserved = Event(at=15.0, id=1201, vm="vm1", node="node3", epoch=2)
 
-    assert verdict("I4", seen) is Verdict.BROKEN
-    assert verdict("I4", [*seen, unobserved]) is Verdict.NOT_JUDGED
-    assert verdict("I4", [*seen, unobserved, read("0", 23, 24, "b")]) is Verdict.BROKEN
+    assert verdict("I4", seen) is Verdict.VIOLATED
+    assert verdict("I4", [*seen, unobserved]) is Verdict.NOT_CHECKED
+    assert verdict("I4", [*seen, unobserved, read("0", 23, 24, "b")]) is Verdict.VIOLATED
 
 
 def test_vm_recreated_under_the_same_name_has_a_new_block_history() -> None:
     history = [read("0", 1, 2), wrote("1", 3, 4), read("1", 4.2, 4.4), read("0", 7, 8, "b")]
     recreation = [Event(at=5.0, id=9031, vm="vm1"), Event(at=6.0, id=9030, vm="vm1")]
 
-    assert verdict("I4", history) is Verdict.BROKEN
-    assert verdict("I4", [*history, *recreation]) is Verdict.KEPT
+    assert verdict("I4", history) is Verdict.VIOLATED
+    assert verdict("I4", [*history, *recreation]) is Verdict.HOLDS
 
 
 def test_block_rewritten_with_an_earlier_value_must_hold_the_last_one() -> None:
     history = [wrote("1", 1, 2), wrote("2", 3, 4), wrote("1", 5, 6)]
 
-    assert verdict("I4", [*history, read("1", 7, 8)]) is Verdict.KEPT
-    assert verdict("I4", [*history, read("2", 7, 8)]) is Verdict.BROKEN
+    assert verdict("I4", [*history, read("1", 7, 8)]) is Verdict.HOLDS
+    assert verdict("I4", [*history, read("2", 7, 8)]) is Verdict.VIOLATED
 
 
 def has_late_write_of_a_replaced_copy(history):

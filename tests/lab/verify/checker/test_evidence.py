@@ -12,11 +12,11 @@ VIOLATED = Evidence(subject="log", examined=3, unit="blocks", violations=1, miss
 @pytest.mark.parametrize(
     ("evidence", "verdict"),
     [
-        ([], Verdict.NOT_JUDGED),
-        ([EXAMINED], Verdict.KEPT),
-        ([EXAMINED, UNEXAMINED], Verdict.NOT_JUDGED),
-        ([EXAMINED, PARTLY_EXAMINED], Verdict.NOT_JUDGED),
-        ([EXAMINED, UNEXAMINED, VIOLATED], Verdict.BROKEN),
+        ([], Verdict.NOT_CHECKED),
+        ([EXAMINED], Verdict.HOLDS),
+        ([EXAMINED, UNEXAMINED], Verdict.NOT_CHECKED),
+        ([EXAMINED, PARTLY_EXAMINED], Verdict.NOT_CHECKED),
+        ([EXAMINED, UNEXAMINED, VIOLATED], Verdict.VIOLATED),
     ],
 )
 def test_only_subjects_that_were_all_examined_pass(evidence, verdict):

@@ -21,14 +21,14 @@ BLOCK_GOES_BACK = [
 @pytest.mark.parametrize(
     ("event", "expected"),
     [
-        (Event(at=6.0, id=9192, vm="vm1"), Verdict.NOT_JUDGED),
-        (Event(at=6.0, id=9031, vm="vm1"), Verdict.BROKEN),  # only its role was removed
-        (Event(at=6.0, id=9110, vm="vm1"), Verdict.NOT_JUDGED),
-        (Event(at=6.0, id=9030, vm="vm1"), Verdict.NOT_JUDGED),
-        (Event(at=6.0, id=9190, vm="vm1"), Verdict.BROKEN),
-        (Event(at=6.0, id=9192, vm="vm2"), Verdict.BROKEN),
-        (Event(at=0.5, id=9192, vm="vm1"), Verdict.BROKEN),
-        (Event(at=9.5, id=9192, vm="vm1"), Verdict.BROKEN),
+        (Event(at=6.0, id=9192, vm="vm1"), Verdict.NOT_CHECKED),
+        (Event(at=6.0, id=9031, vm="vm1"), Verdict.VIOLATED),  # only its role was removed
+        (Event(at=6.0, id=9110, vm="vm1"), Verdict.NOT_CHECKED),
+        (Event(at=6.0, id=9030, vm="vm1"), Verdict.NOT_CHECKED),
+        (Event(at=6.0, id=9190, vm="vm1"), Verdict.VIOLATED),
+        (Event(at=6.0, id=9192, vm="vm2"), Verdict.VIOLATED),
+        (Event(at=0.5, id=9192, vm="vm1"), Verdict.VIOLATED),
+        (Event(at=9.5, id=9192, vm="vm1"), Verdict.VIOLATED),
     ],
 )
 def test_only_a_rollback_of_that_vm_in_between_excuses_a_loss(lines, event, expected):
@@ -36,10 +36,10 @@ def test_only_a_rollback_of_that_vm_in_between_excuses_a_loss(lines, event, expe
 
 
 def test_removing_the_role_of_a_running_vm_excuses_no_loss():
-    assert verdict("I4", [*LEDGER_GOES_BACK, Event(at=3.0, id=9031, vm="vm1")]) is Verdict.BROKEN
+    assert verdict("I4", [*LEDGER_GOES_BACK, Event(at=3.0, id=9031, vm="vm1")]) is Verdict.VIOLATED
 
 
-@pytest.mark.parametrize(("found", "expected"), [(90, Verdict.KEPT), (89, Verdict.BROKEN)])
+@pytest.mark.parametrize(("found", "expected"), [(90, Verdict.HOLDS), (89, Verdict.VIOLATED)])
 def test_count_of_a_target_is_judged_from_its_first_step(found, expected):
     source = runs("node1", 1.0, 5.0, entries=90, steps=90)
     resumed, *later = runs("node2", 6.0, 7.0, entries=found, steps=found)
@@ -71,7 +71,7 @@ COMMANDS = {
 def test_every_rule_starts_afresh_only_for_the_disk_that_is_replaced(lines, command, replaces):
     while_off = replace(command, at=6, began_s=6, ended_s=6.5)
 
-    is_violated = verdict("I4", [*OBSERVED, FILES, while_off, *lines]) is Verdict.BROKEN
+    is_violated = verdict("I4", [*OBSERVED, FILES, while_off, *lines]) is Verdict.VIOLATED
 
     assert is_violated is not replaces
 
@@ -84,7 +84,7 @@ def test_disk_keeps_its_history_when_it_moves_up(found, is_violated):
 
     result = verdict("I4", [*OBSERVED, write, detached, read_back])
 
-    assert result is (Verdict.BROKEN if is_violated else Verdict.KEPT)
+    assert result is (Verdict.VIOLATED if is_violated else Verdict.HOLDS)
 
 
 @pytest.mark.parametrize(
@@ -144,7 +144,7 @@ STOPS_WITH_LOSS = [
 @pytest.mark.parametrize("lines", [BLOCK_GOES_BACK, STOPS_WITH_LOSS], ids=["block", "workload"])
 @pytest.mark.parametrize(("steps", "has_write"), WAYS_BACK.values(), ids=WAYS_BACK)
 def test_history_follows_the_data_of_a_file(lines, steps, has_write):
-    is_violated = verdict("I4", [*OBSERVED, FILES, *steps, *lines]) is Verdict.BROKEN
+    is_violated = verdict("I4", [*OBSERVED, FILES, *steps, *lines]) is Verdict.VIOLATED
 
     assert is_violated is has_write
 
@@ -159,4 +159,4 @@ def test_exports_at_one_path_are_told_apart(imported, is_violated):
         Event(at=6, id=9038, vm="vm1", imported_from="/a", export_id=imported),
     ]
 
-    assert (verdict("I4", [*events, *BLOCK_GOES_BACK]) is Verdict.BROKEN) is is_violated
+    assert (verdict("I4", [*events, *BLOCK_GOES_BACK]) is Verdict.VIOLATED) is is_violated

@@ -39,13 +39,13 @@ def test_vms_that_had_one_name_violate_nothing():
     lines = [*OBSERVED, *SWAP, *FIRST, *SECOND, *WRITES, found("old", "a"), found("vm1", "b")]
 
     assert not check_record(record(*lines)).is_violated
-    assert verdict("I4", lines) is Verdict.KEPT
+    assert verdict("I4", lines) is Verdict.HOLDS
 
 
 def test_write_from_before_a_rename_is_checked():
     lines = [*OBSERVED, *SWAP, *FIRST, *SECOND, *WRITES, found("old", "b"), found("vm1", "b")]
 
-    assert verdict("I4", lines) is Verdict.BROKEN
+    assert verdict("I4", lines) is Verdict.VIOLATED
 
 
 def test_online_monitor_follows_renames():
@@ -56,7 +56,9 @@ def test_online_monitor_follows_renames():
     assert not any(overlaps)
 
 
-@pytest.mark.parametrize(("stopped", "expected"), [("old", Verdict.KEPT), ("vm1", Verdict.BROKEN)])
+@pytest.mark.parametrize(
+    ("stopped", "expected"), [("old", Verdict.HOLDS), ("vm1", Verdict.VIOLATED)]
+)
 def test_request_goes_to_the_vm_that_had_the_name_then(stopped, expected):
     ends = named(guest("node1", 1, 10), "vm1", "old", "old")
     lines = [*OBSERVED, *SWAP, *ends, *SECOND, asked("stopVm", stopped, at=9.9)]
@@ -83,7 +85,7 @@ def test_rename_in_a_record_of_an_older_release_ends_no_guest():
     ]
 
     assert not find_disruptions(record(*lines))
-    assert verdict("I4", lines) is Verdict.KEPT
+    assert verdict("I4", lines) is Verdict.HOLDS
 
 
 def test_each_holder_of_a_name_has_its_own_id():
@@ -95,4 +97,6 @@ def test_each_holder_of_a_name_has_its_own_id():
 def test_request_may_spell_a_name_in_another_unicode_form():
     ends = named(guest("node1", 1, 10), *["caf\u00e9"] * 3)
 
-    assert verdict("I41", [*OBSERVED, *ends, asked("stopVm", "CAFE\u0301", at=9.9)]) is Verdict.KEPT
+    assert (
+        verdict("I41", [*OBSERVED, *ends, asked("stopVm", "CAFE\u0301", at=9.9)]) is Verdict.HOLDS
+    )

@@ -205,7 +205,7 @@ def test_single_copy_is_checked_after_forced_quorum() -> None:
 
     (first, *_) = check_record(record(*WHOLE, forced, *in_turn)).findings
 
-    assert first.verdict is Verdict.KEPT
+    assert first.verdict is Verdict.HOLDS
 
 
 def test_double_run_after_forced_quorum_is_not_checked() -> None:
@@ -214,18 +214,18 @@ def test_double_run_after_forced_quorum_is_not_checked() -> None:
 
     (first, *_) = check_record(record(*WHOLE, forced, *twice)).findings
 
-    assert first.verdict is Verdict.NOT_JUDGED
+    assert first.verdict is Verdict.NOT_CHECKED
     assert "forced at line 8" in first.reason
 
 
 @pytest.mark.parametrize("identity", CASES)
 def test_violating_record_is_caught(identity: str) -> None:
-    assert verdict(identity, CASES[identity][0]) is Verdict.BROKEN
+    assert verdict(identity, CASES[identity][0]) is Verdict.VIOLATED
 
 
 @pytest.mark.parametrize("identity", CASES)
 def test_valid_record_passes(identity: str) -> None:
-    assert verdict(identity, CASES[identity][1]) is Verdict.KEPT
+    assert verdict(identity, CASES[identity][1]) is Verdict.HOLDS
 
 
 def test_restart_on_target_after_abort_is_not_a_leftover_migration_copy() -> None:
@@ -233,8 +233,8 @@ def test_restart_on_target_after_abort_is_not_a_leftover_migration_copy() -> Non
     begun, decided, ended = moved(10.0, 12.0, "aborted")
     late = [begun, replace(decided, at=13.0), replace(ended, at=13.1)]
 
-    assert verdict("I6", [*late, *runs("node2", 12.1, 40.0, epoch=3)]) is Verdict.KEPT
-    assert verdict("I6", [*late, *runs("node2", 11.9, 40.0)]) is Verdict.BROKEN
+    assert verdict("I6", [*late, *runs("node2", 12.1, 40.0, epoch=3)]) is Verdict.HOLDS
+    assert verdict("I6", [*late, *runs("node2", 11.9, 40.0)]) is Verdict.VIOLATED
 
 
 def test_target_removed_in_an_unobserved_view_may_keep_its_copy() -> None:
@@ -242,22 +242,22 @@ def test_target_removed_in_an_unobserved_view_may_keep_its_copy() -> None:
     views = [view(1.0, 1), view(15.0, 2, ["node1", "node3"])]
     removed = Event(at=11.9, id=1135, node="node2")
 
-    assert verdict("I6", [*aborted, *asleep, *views]) is Verdict.BROKEN
-    assert verdict("I6", [*aborted, *asleep, *views, removed]) is Verdict.NOT_JUDGED
+    assert verdict("I6", [*aborted, *asleep, *views]) is Verdict.VIOLATED
+    assert verdict("I6", [*aborted, *asleep, *views, removed]) is Verdict.NOT_CHECKED
     assert verdict("I6", [*aborted, *asleep, *views, replace(removed, node="node3")]) is (
-        Verdict.BROKEN
+        Verdict.VIOLATED
     )
 
 
 def test_memory_that_differs_is_a_violation_even_if_the_migration_was_aborted():
-    assert verdict("I5", moved(1.0, 3.0, "aborted", verified=False)) is Verdict.BROKEN
+    assert verdict("I5", moved(1.0, 3.0, "aborted", verified=False)) is Verdict.VIOLATED
 
 
 @pytest.mark.parametrize("identity", ["I6", "I10", "I16"])
 def test_migration_of_a_guest_that_was_not_seen_is_not_checked(identity):
     decision = "aborted" if identity == "I6" else "committed"
 
-    assert verdict(identity, moved(1.0, 3.0, decision)) is Verdict.NOT_JUDGED
+    assert verdict(identity, moved(1.0, 3.0, decision)) is Verdict.NOT_CHECKED
 
 
 @pytest.mark.parametrize(("hold", "is_expected"), [("suspend", True), ("attempt", False)])
@@ -267,26 +267,26 @@ def test_only_a_paused_guest_is_expected_not_to_run_on_the_target(hold, is_expec
     findings = {each.invariant.id: each for each in check_record(record(*lines)).findings}
 
     (migration,) = findings["I16"].evidence
-    assert migration.verdict is Verdict.NOT_JUDGED
+    assert migration.verdict is Verdict.NOT_CHECKED
     assert migration.is_expected is is_expected
 
 
 def test_one_compared_migration_does_not_vouch_for_another():
     lines = [*moved(1.0, 3.0, verified=True), *moved(4.0, 6.0, number=2)]
 
-    assert verdict("I5", lines) is Verdict.NOT_JUDGED
+    assert verdict("I5", lines) is Verdict.NOT_CHECKED
 
 
 def test_idle_vm_is_named_but_leaves_the_check_conclusive():
     result = check_record(record(*STAYED, Status(at=2.0, vms={"vm1": "Online", "web": "Online"})))
 
-    assert result.findings[0].verdict is Verdict.NOT_JUDGED
+    assert result.findings[0].verdict is Verdict.NOT_CHECKED
     assert result.findings[0].reason.startswith("web, ")
     assert not result.inconclusive_reason
 
 
 def test_stray_copy_is_found_long_after_a_migration():
-    assert verdict("L6", [*CASES["L6"][0], *moved(2.0, 4.0)]) is Verdict.BROKEN
+    assert verdict("L6", [*CASES["L6"][0], *moved(2.0, 4.0)]) is Verdict.VIOLATED
 
 
 @pytest.mark.parametrize("identity", ["I7", "I18"])
@@ -294,10 +294,10 @@ def test_cluster_that_is_formed_again_counts_its_views_anew(identity):
     first = [*knows(1.0, 5), view(2.0, 5), *knows(4.0, 0)]
     second = [Event(at=5.0, id=1061), *knows(6.0, 1), view(7.0, 1), *knows(9.0, 1)]
 
-    assert verdict(identity, [*first, *second]) is Verdict.KEPT
+    assert verdict(identity, [*first, *second]) is Verdict.HOLDS
 
 
-@pytest.mark.parametrize(("number", "expected"), [(2, Verdict.BROKEN), (3, Verdict.NOT_JUDGED)])
+@pytest.mark.parametrize(("number", "expected"), [(2, Verdict.VIOLATED), (3, Verdict.NOT_CHECKED)])
 def test_view_needs_the_previous_votes_only_if_the_record_has_the_previous_view(number, expected):
     first = [*knows(1.0, 1), view(2.0, 1, votes={"node1": 1})]
     later = [*knows(4.0, number, ["node2", "node3"]), view(5.0, number)]
@@ -310,8 +310,8 @@ def test_volume_is_known_by_its_disk_when_its_name_goes_to_another():
     added = owner(2.0, "node2", 1, "Volume1", kind="volume", disk="b")
     renamed = owner(3.0, "node2", 7, "Data", kind="volume", disk="a")
 
-    assert verdict("I11", [removed, added]) is Verdict.KEPT
-    assert verdict("I11", [removed, added, renamed]) is Verdict.BROKEN
+    assert verdict("I11", [removed, added]) is Verdict.HOLDS
+    assert verdict("I11", [removed, added, renamed]) is Verdict.VIOLATED
 
 
 def test_no_rule_sees_a_dry_run():

@@ -96,7 +96,7 @@ def finding(*lines):
 
 @pytest.mark.parametrize("case", VIOLATIONS)
 def test_violation_is_found(case):
-    assert verdict("I44", [*START, *VIOLATIONS[case]]) is Verdict.BROKEN
+    assert verdict("I44", [*START, *VIOLATIONS[case]]) is Verdict.VIOLATED
 
 
 @pytest.mark.parametrize("case", ALLOWED)
@@ -108,7 +108,7 @@ def test_vm_that_is_created_during_the_first_reading_is_checked():
     create = done("createVm", at=0.8, body={"name": "vm1"})
     lines = [create, reading(1.0, continues=False), SET_A, *shows(5.0)]
 
-    assert verdict("I44", lines) is Verdict.BROKEN
+    assert verdict("I44", lines) is Verdict.VIOLATED
 
 
 def test_violation_names_the_request_both_values_and_the_time_once():
@@ -135,7 +135,7 @@ def test_violation_names_the_request_both_values_and_the_time_once():
 def test_verdict_says_what_was_not_checked(lines, reason):
     found = finding(*lines)
 
-    assert found.verdict is Verdict.NOT_JUDGED
+    assert found.verdict is Verdict.NOT_CHECKED
     assert reason in found.reason
 
 

@@ -24,7 +24,7 @@ from tests.lab.verify.checker.lines import (
     view,
 )
 
-KEPT, BROKEN, UNCHECKED = Verdict.KEPT, Verdict.BROKEN, Verdict.NOT_JUDGED
+KEPT, BROKEN, UNCHECKED = Verdict.HOLDS, Verdict.VIOLATED, Verdict.NOT_CHECKED
 
 
 def fault(victim, impact=LOSES_NODE, at=50.0, **more):

@@ -16,14 +16,14 @@ def starts_after(node, ended_s):
 
 
 CASES = {
-    "migration": (MIGRATES, Verdict.BROKEN),
-    "resumed": ([*MIGRATES, asked("resumeNode", "NODE2", at=15)], Verdict.KEPT),
-    "another was resumed": ([*MIGRATES, asked("resumeNode", "node1", at=15)], Verdict.BROKEN),
-    "queued before": ([*MIGRATES, Event(at=5, id=9041, vm="vm1", attempt=1)], Verdict.KEPT),
-    "aborted": (moved(20, 21, "aborted"), Verdict.KEPT),
-    "failover": (starts_after("node1", 25), Verdict.BROKEN),
-    "move under way": (starts_after("node1", 10), Verdict.BROKEN),
-    "restart of its own": (starts_after("node2", 25), Verdict.KEPT),
+    "migration": (MIGRATES, Verdict.VIOLATED),
+    "resumed": ([*MIGRATES, asked("resumeNode", "NODE2", at=15)], Verdict.HOLDS),
+    "another was resumed": ([*MIGRATES, asked("resumeNode", "node1", at=15)], Verdict.VIOLATED),
+    "queued before": ([*MIGRATES, Event(at=5, id=9041, vm="vm1", attempt=1)], Verdict.HOLDS),
+    "aborted": (moved(20, 21, "aborted"), Verdict.HOLDS),
+    "failover": (starts_after("node1", 25), Verdict.VIOLATED),
+    "move under way": (starts_after("node1", 10), Verdict.VIOLATED),
+    "restart of its own": (starts_after("node2", 25), Verdict.HOLDS),
 }
 
 

@@ -25,16 +25,16 @@ def given_up(period_s=240, kept_until_s=31):
 
 
 CASES = {
-    "quick migration": (cold_move(), Verdict.BROKEN),
-    "other type": (cold_move("TurnOff"), Verdict.NOT_JUDGED),
-    "nowhere to save": (cold_move(has_home=False), Verdict.NOT_JUDGED),
-    "failed save": ([*cold_move(), Event(at=5, id=9035, vm="vm1")], Verdict.NOT_JUDGED),
-    "still starting": ([*cold_move(), Event(at=3, id=1200, vm="vm1")], Verdict.NOT_JUDGED),
-    "isolation": (given_up(), Verdict.BROKEN),
-    "period has passed": (given_up(period_s=20), Verdict.KEPT),
-    "guest died": (given_up(kept_until_s=15), Verdict.NOT_JUDGED),
-    "node died": ([*given_up(), Program(at=29, name="node1", does="gone")], Verdict.NOT_JUDGED),
-    "evicted": ([*given_up(), Event(at=29, id=1011, node="node1")], Verdict.NOT_JUDGED),
+    "quick migration": (cold_move(), Verdict.VIOLATED),
+    "other type": (cold_move("TurnOff"), Verdict.NOT_CHECKED),
+    "nowhere to save": (cold_move(has_home=False), Verdict.NOT_CHECKED),
+    "failed save": ([*cold_move(), Event(at=5, id=9035, vm="vm1")], Verdict.NOT_CHECKED),
+    "still starting": ([*cold_move(), Event(at=3, id=1200, vm="vm1")], Verdict.NOT_CHECKED),
+    "isolation": (given_up(), Verdict.VIOLATED),
+    "period has passed": (given_up(period_s=20), Verdict.HOLDS),
+    "guest died": (given_up(kept_until_s=15), Verdict.NOT_CHECKED),
+    "node died": ([*given_up(), Program(at=29, name="node1", does="gone")], Verdict.NOT_CHECKED),
+    "evicted": ([*given_up(), Event(at=29, id=1011, node="node1")], Verdict.NOT_CHECKED),
 }
 
 

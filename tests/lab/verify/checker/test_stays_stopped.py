@@ -8,7 +8,7 @@ from lab.verify.checker.finding import Verdict
 from lab.verify.checker.record import Event, Load, Program, Settings, Span, Wires
 from tests.lab.verify.checker.lines import OBSERVED, asked, done, guest, verdict
 
-KEPT, BROKEN, UNCHECKED = Verdict.KEPT, Verdict.BROKEN, Verdict.NOT_JUDGED
+KEPT, BROKEN, UNCHECKED = Verdict.HOLDS, Verdict.VIOLATED, Verdict.NOT_CHECKED
 
 
 def logged(number, at):

@@ -15,7 +15,7 @@ def truncated_record(key):
 def test_fencing_is_not_judged_if_writes_are_missing():
     evidence = list(check_fencing(truncated_record("a")))
 
-    assert overall_verdict(evidence) is Verdict.NOT_JUDGED
+    assert overall_verdict(evidence) is Verdict.NOT_CHECKED
     assert "truncated" in evidence[0].reason
 
 

@@ -22,13 +22,13 @@ def finding(*lines):
 @pytest.mark.parametrize(
     ("read_back", "expected"),
     [
-        (FOUND, Verdict.KEPT),
-        (LOST, Verdict.BROKEN),
-        (replace(FOUND, values={}), Verdict.NOT_JUDGED),
-        (replace(FOUND, values={}, error="no file"), Verdict.BROKEN),
-        (replace(FOUND, values={}, error="no file", doubt="no leader"), Verdict.NOT_JUDGED),
-        (replace(FOUND, doubt="no leader"), Verdict.KEPT),
-        (replace(LOST, doubt="no leader"), Verdict.NOT_JUDGED),
+        (FOUND, Verdict.HOLDS),
+        (LOST, Verdict.VIOLATED),
+        (replace(FOUND, values={}), Verdict.NOT_CHECKED),
+        (replace(FOUND, values={}, error="no file"), Verdict.VIOLATED),
+        (replace(FOUND, values={}, error="no file", doubt="no leader"), Verdict.NOT_CHECKED),
+        (replace(FOUND, doubt="no leader"), Verdict.HOLDS),
+        (replace(LOST, doubt="no leader"), Verdict.NOT_CHECKED),
     ],
 )
 def test_verdict_follows_what_is_read_back(read_back, expected):
@@ -43,7 +43,7 @@ def test_one_disk_does_not_vouch_for_another(other, name):
 
     (part,) = unchecked_parts(check_record(record(*lines)))
 
-    assert verdict("I4", lines) is Verdict.NOT_JUDGED
+    assert verdict("I4", lines) is Verdict.NOT_CHECKED
     assert part.startswith(f"I4: {name}, ")
 
 
@@ -51,24 +51,26 @@ def test_read_of_an_earlier_write_does_not_vouch_for_the_last():
     read = replace(WRITE, does="reads", at=6, began_s=5, ended_s=6)
     last = replace(WRITE, value="newer", at=8, began_s=7, ended_s=8)
 
-    assert verdict("I4", [WRITE, read]) is Verdict.KEPT
-    assert verdict("I4", [WRITE, read, last]) is Verdict.NOT_JUDGED
+    assert verdict("I4", [WRITE, read]) is Verdict.HOLDS
+    assert verdict("I4", [WRITE, read, last]) is Verdict.NOT_CHECKED
 
 
 @pytest.mark.parametrize("value", ["new", "newer"])
 def test_guest_may_write_while_its_disk_is_read_back(value):
     meanwhile = replace(WRITE, value="newer", at=22, began_s=20.5, ended_s=22)
 
-    assert verdict("I4", [WRITE, meanwhile, replace(FOUND, values={7: value})]) is Verdict.KEPT
+    assert verdict("I4", [WRITE, meanwhile, replace(FOUND, values={7: value})]) is Verdict.HOLDS
 
 
 def test_missed_accesses_excuse_no_later_write_of_a_linux_guest():
     after_gap = replace(WRITE, block=1, at=2, began_s=1, ended_s=2, missed=9, repeats=True)
 
-    assert verdict("I4", [after_gap, replace(WRITE, repeats=True), LOST]) is Verdict.BROKEN
+    assert verdict("I4", [after_gap, replace(WRITE, repeats=True), LOST]) is Verdict.VIOLATED
 
 
-@pytest.mark.parametrize(("stopped_s", "expected"), [(9, Verdict.NOT_JUDGED), (11, Verdict.BROKEN)])
+@pytest.mark.parametrize(
+    ("stopped_s", "expected"), [(9, Verdict.NOT_CHECKED), (11, Verdict.VIOLATED)]
+)
 def test_user_can_replace_a_disk_only_while_its_vm_is_off(stopped_s, expected):
     lines = [*runs("node1", 1, stopped_s), WRITE, Event(at=10, id=9113), LOST]
 
@@ -94,10 +96,10 @@ def test_lost_write_is_reported_with_its_time_and_operation(moved_s, expected):
 @pytest.mark.parametrize(
     ("taken_s", "read_back", "expected"),
     [
-        (5, FOUND, Verdict.KEPT),
-        (5, LOST, Verdict.BROKEN),
-        (3.5, LOST, Verdict.NOT_JUDGED),
-        (1, LOST, Verdict.NOT_JUDGED),
+        (5, FOUND, Verdict.HOLDS),
+        (5, LOST, Verdict.VIOLATED),
+        (3.5, LOST, Verdict.NOT_CHECKED),
+        (1, LOST, Verdict.NOT_CHECKED),
     ],
 )
 def test_reverted_disk_has_the_writes_from_before_its_checkpoint(taken_s, read_back, expected):
@@ -109,7 +111,11 @@ def test_reverted_disk_has_the_writes_from_before_its_checkpoint(taken_s, read_b
 
 @pytest.mark.parametrize(
     ("folder", "read_back", "expected"),
-    [("/a", FOUND, Verdict.KEPT), ("/a", LOST, Verdict.BROKEN), ("/b", LOST, Verdict.NOT_JUDGED)],
+    [
+        ("/a", FOUND, Verdict.HOLDS),
+        ("/a", LOST, Verdict.VIOLATED),
+        ("/b", LOST, Verdict.NOT_CHECKED),
+    ],
 )
 def test_imported_vm_has_the_writes_from_before_its_export(folder, read_back, expected):
     events = [
@@ -126,7 +132,7 @@ def test_late_write_of_a_replaced_copy_loses_that_of_its_successor(ended_s):
     earlier = replace(WRITE, copy="stale", block=1, at=2, began_s=1, ended_s=2)
     late = replace(WRITE, copy="stale", value="old", at=12, began_s=2, ended_s=ended_s)
 
-    assert verdict("I4", [earlier, WRITE, late, LOST]) is Verdict.BROKEN
+    assert verdict("I4", [earlier, WRITE, late, LOST]) is Verdict.VIOLATED
 
 
 def test_block_of_zeros_is_called_so():

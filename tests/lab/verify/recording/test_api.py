@@ -8,7 +8,7 @@ from lab.verify.checker.record import Attempt, Event, Line, Networks, Owner, Sta
 from lab.verify.recording.api import ApiRecorder
 from lab.verify.recording.file import ChangeFilter
 
-VIEW = {"number": 4, "members": ["node1"], "holds": True, "votes_index": 1}
+VIEW = {"number": 4, "members": ["node1"], "committed": True, "votes_index": 1}
 ANSWERS = {
     "/status": {
         **{"leader": "coordinator", "term": 2, "groups": [], "view": VIEW},

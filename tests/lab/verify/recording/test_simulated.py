@@ -33,13 +33,15 @@ EARS = (
 
 def broken(judgement: CheckResult) -> set[str]:
     return {
-        finding.invariant.id for finding in judgement.findings if finding.verdict is Verdict.BROKEN
+        finding.invariant.id
+        for finding in judgement.findings
+        if finding.verdict is Verdict.VIOLATED
     }
 
 
 def kept(judgement: CheckResult) -> set[str]:
     return {
-        finding.invariant.id for finding in judgement.findings if finding.verdict is Verdict.KEPT
+        finding.invariant.id for finding in judgement.findings if finding.verdict is Verdict.HOLDS
     }
 
 

@@ -14,7 +14,7 @@ from tests.support.parsed_html import MARKUP, ParsedHtml
 
 def round_of(number: int, seconds: float) -> dict[str, Any]:
     return {
-        **{"round": number, "seconds": seconds, "stood_s": 0.0},
+        **{"round": number, "seconds": seconds, "stalled_s": 0.0},
         **{"pages": 16, "dirty_pages_at_end": 4},
     }
 

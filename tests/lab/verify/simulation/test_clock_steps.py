@@ -32,7 +32,7 @@ def test_outage_lasts_for_the_resiliency_period(step_s):
     step(lab, step_s)
     lab.until(lambda: len(lab.events(EventId.GROUP_ONLINE)) == 2)
 
-    vm = {"name": VM, "guest": "synthetic"}
+    vm = {"name": VM, "guest": "synthetic", "power_state": "Running"}
     waited, silent, *_ = explain_downtime(vm, lab.events(), 0.0).causes
     assert waited.seconds == pytest.approx(PERIOD_S, abs=1.5)
     assert 0 < silent.seconds < 10

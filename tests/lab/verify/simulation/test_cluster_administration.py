@@ -83,7 +83,7 @@ def test_pause_without_a_lease_is_explained_while_it_lasts_and_afterwards():
     assert explanation() is None
     cut = split(cluster, ["node1"], ["node2"])
     cluster.run(15.0)
-    assert "node2 has no lease" in explanation().sentence
+    assert "node2 has no lease" in explanation().message
     cut.heal()
     cluster.run(5.0)
     (evidence,) = explanation().causes[0].evidence

@@ -68,13 +68,13 @@ def test_status_counts_down_each_resiliency_period_until_the_failover():
 
     assert (short["node"], short["vm_count"]) == (NODE1, 1)
     assert (short["left_s"], long["left_s"]) == pytest.approx((PERIOD_S - 10, 90), abs=1)
-    assert all(word in long["sentence"] for word in (patient, NODE1, f"{long['left_s']} s"))
+    assert all(word in long["message"] for word in (patient, NODE1, f"{long['left_s']} s"))
     assert lab.status.summary["isolation_waits"] == [short, long]
 
     lab.until(lab.running)
 
     (remaining,) = lab.status.status["isolation_waits"]
-    assert patient in remaining["sentence"]
+    assert patient in remaining["message"]
 
 
 def test_vm_fails_over_after_the_period_and_the_kept_guest_ends():

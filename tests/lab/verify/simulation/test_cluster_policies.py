@@ -28,8 +28,8 @@ def lab() -> SimCluster:
     return cluster
 
 
-def move(cluster: SimCluster, policy: str, **travel: int) -> AttemptId:
-    order = MigrateVm(VM, TWO, policy, Verify.FULL, tuple(travel.items()))
+def move(cluster: SimCluster, policy: str, **transfer_options: int) -> AttemptId:
+    order = MigrateVm(VM, TWO, policy, Verify.FULL, tuple(transfer_options.items()))
     assert cluster.submit(order)
     cluster.world.run_while(lambda: not cluster.checker.attempts, cluster.world.now + 5.0, 0.01)
     return AttemptId(max(cluster.checker.attempts))

@@ -84,7 +84,7 @@ def test_status_and_why_say_that_the_guest_waits():
     assert "memory pages from node node1" in pause["reason"]
     assert "still fetching" in explain_attempt(run.record, [], [])[0]
     state, *_ = explain_vm(vm, None, [], [], run.cluster.world.now)[1]
-    assert "memory pages" in state.causes[0].sentence
+    assert "memory pages" in state.causes[0].message
 
     fault.heal()
     run.require_end()
@@ -101,9 +101,9 @@ def test_figures_include_the_wait_during_a_break_and_add_up():
     record = run.record
     fetch = record["rounds"][-1]
     assert fetch["resumed"] == 1
-    assert fetch["stood_s"] == pytest.approx(BREAK_S, abs=0.5)
+    assert fetch["stalled_s"] == pytest.approx(BREAK_S, abs=0.5)
     assert fetch["guest_wait_s"] > BREAK_S - 2
-    assert fetch["seconds"] + fetch["stood_s"] + record["blackout_s"] <= record["total_s"]
+    assert fetch["seconds"] + fetch["stalled_s"] + record["blackout_s"] <= record["total_s"]
 
 
 def test_lost_memory_is_reported_with_the_wait_before_it():
@@ -116,7 +116,7 @@ def test_lost_memory_is_reported_with_the_wait_before_it():
     assert page_wait_note(record)
     summary, (outcome, *_) = explain_attempt(record, [], [])
     assert "lost the guest's memory" in summary
-    assert "pages still missing" in outcome.causes[0].sentence
+    assert "pages still missing" in outcome.causes[0].message
 
 
 STALL_S = 2.0
@@ -142,4 +142,4 @@ def test_blackout_is_the_guests_pause_whichever_node_hears_the_decision_late(nam
     record = run.record
     fetch = record["rounds"][-1]
     assert paused_s - 0.1 <= record["blackout_s"] <= paused_s + 1.5
-    assert record["blackout_s"] + fetch["seconds"] + fetch["stood_s"] <= record["total_s"]
+    assert record["blackout_s"] + fetch["seconds"] + fetch["stalled_s"] <= record["total_s"]

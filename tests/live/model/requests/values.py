@@ -56,7 +56,7 @@ CONSTANTS: dict[str, Sequence] = {
     "migration_networks": ("", "10.0.2.0/24", "10.0.3.0/24,10.0.2.0/24"),
     "disk_paths": ({},),
     "remote_management": ({"MMC": True}, {"PowerShell": False}, {"PowerShell": True}),
-    "oath": (True,),
+    "confirm": (True,),
 }
 
 GROUP_SETTINGS = {

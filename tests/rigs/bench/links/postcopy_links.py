@@ -78,12 +78,12 @@ class VariantResult:
     def add(self, run: Measurement) -> None:
         self.runs.setdefault("post-copy", []).append(run)
         fetch = run.rounds[-1]
-        bytes_per_s = fetch["wire_bytes"] / (fetch["seconds"] + fetch["stood_s"])
+        bytes_per_s = fetch["wire_bytes"] / (fetch["seconds"] + fetch["stalled_s"])
         if self.variant.is_limited:
             self._add(LIMIT_SHARE, bytes_per_s / LIMIT_BYTES_PER_S)
             return
         self._add(LINK_SHARE, bytes_per_s / (LINK_BYTES_PER_S * PAYLOAD_SHARE))
-        if fetch["awaited_pages"]:
+        if fetch["faulted_pages"]:
             self._add(MEDIAN_WAIT, fetch["median_wait_s"] * 1e3)
 
     def add_qemu(self, run: Measurement) -> None:

@@ -113,7 +113,7 @@ class LinkResult:
     def add_postcopy(self, run: Measurement) -> None:
         self.runs.setdefault("post-copy", []).append(run)
         last = run.rounds[-1]
-        if last["awaited_pages"]:
+        if last["faulted_pages"]:
             self._add(FAULT, last["median_wait_s"] * 1e3)
         self._add(POSTCOPY_RATE, last["wire_bytes"] / last["seconds"] / self.link.bytes_per_s)
 

@@ -45,8 +45,8 @@ QUIET_PERIOD_S = 35.0
 
 
 class Verdict(enum.Enum):
-    KEPT = "kept"
-    BROKEN = "broken"
+    HOLDS = "holds"
+    VIOLATED = "violated"
     INCONCLUSIVE = "inconclusive"
 
 
@@ -116,9 +116,9 @@ class _CellRun:
         attempts, row = self.cluster.checker.attempts, self.cluster.checker.vms.get(VM)
         decision = attempts[1]["decision"] if attempts else "never opened"
         owner = "" if row is None else row["owner"]
-        verdict = Verdict.KEPT
+        verdict = Verdict.HOLDS
         if failure := failure or self._check_owner(decision, owner) or self._check_record():
-            verdict = Verdict.BROKEN
+            verdict = Verdict.VIOLATED
         elif failure := self._inconclusive_reason():
             verdict = Verdict.INCONCLUSIVE
         return CellResult(self.cell, verdict, decision, owner, recovery_s, failure)
@@ -231,7 +231,7 @@ class _CellRun:
             return ""
         numbered = (replace(line, number=at) for at, line in enumerate(self.lines, start=1))
         findings = check_record(Record(numbered)).findings
-        error = [checked for checked in findings if checked.verdict is finding.Verdict.BROKEN]
+        error = [checked for checked in findings if checked.verdict is finding.Verdict.VIOLATED]
         return "; ".join(
             f"{checked.invariant.id}: {checked.counterexamples[0].text}" for checked in error
         )

@@ -27,7 +27,7 @@ def symbol(results: CellResult | None) -> str:
     """Return the short symbol for a cell's result; see `LEGEND`."""
     if results is None:
         return ""
-    if results.verdict is Verdict.BROKEN:
+    if results.verdict is Verdict.VIOLATED:
         return "BROKEN"
     if results.verdict is Verdict.INCONCLUSIVE:
         return "?"
@@ -68,7 +68,7 @@ def summary(results: Iterable[CellResult], elapsed_s: float) -> str:
             f"{plural(decisions['committed'], 'migration')} committed, {decisions['aborted']} "
             f"aborted, {decisions['never opened']} never began",
             f"slowest recovery: {slowest.recovery_s:.1f} s ({slowest.cell})",
-            f"failed: {verdicts[Verdict.BROKEN] or 'none'}; inconclusive: "
+            f"failed: {verdicts[Verdict.VIOLATED] or 'none'}; inconclusive: "
             f"{verdicts[Verdict.INCONCLUSIVE] or 'none'}",
         ]
     )
@@ -79,7 +79,7 @@ def failure_messages(results: Iterable[CellResult]) -> list[str]:
     return [
         f"{cell_result.cell}: {cell_result.reason}"
         for cell_result in results
-        if cell_result.verdict is not Verdict.KEPT
+        if cell_result.verdict is not Verdict.HOLDS
     ]
 
 
@@ -91,7 +91,7 @@ def html(machine: Machine, command: str, results: Sequence[CellResult], elapsed_
     failed = [
         (str(cell_result.cell), cell_result.reason)
         for cell_result in results
-        if cell_result.verdict is not Verdict.KEPT
+        if cell_result.verdict is not Verdict.HOLDS
     ]
     tables = [
         *([Table("failed or inconclusive cells", ("cell", "why"), failed)] if failed else []),
@@ -100,7 +100,7 @@ def html(machine: Machine, command: str, results: Sequence[CellResult], elapsed_
     ]
     verdicts = {cell_result.verdict for cell_result in results}
     lines = summary(results, elapsed_s).splitlines()
-    if Verdict.BROKEN in verdicts:
+    if Verdict.VIOLATED in verdicts:
         answer = Summary(Tone.BAD, "Fail", lines)
     elif Verdict.INCONCLUSIVE in verdicts:
         answer = Summary(Tone.UNKNOWN, "Inconclusive", lines)
@@ -121,7 +121,7 @@ def html(machine: Machine, command: str, results: Sequence[CellResult], elapsed_
 def to_json(results: Sequence[CellResult]) -> dict[str, Any]:
     """Return the report for `--json`."""
     return {
-        "ok": all(cell_result.verdict is Verdict.KEPT for cell_result in results),
+        "ok": all(cell_result.verdict is Verdict.HOLDS for cell_result in results),
         "cells": [
             {
                 **_cell_fields(cell_result.cell),

@@ -33,4 +33,4 @@ def run_matrix(
 
 
 def all_passed(results: Sequence[CellResult]) -> bool:
-    return all(cell_result.verdict is Verdict.KEPT for cell_result in results)
+    return all(cell_result.verdict is Verdict.HOLDS for cell_result in results)

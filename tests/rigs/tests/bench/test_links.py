@@ -20,7 +20,7 @@ RUN = Measurement(
     memory_bytes=1 << 20,
     rounds=[
         {"wire_bytes": 12e6, "seconds": 1.0},
-        {"wire_bytes": 25e6, "seconds": 1.0, "awaited_pages": 9, "median_wait_s": 0.02},
+        {"wire_bytes": 25e6, "seconds": 1.0, "faulted_pages": 9, "median_wait_s": 0.02},
     ],
     predicted={"copy_s": 2.5},
     observed_gap_s=0.05,

@@ -15,8 +15,8 @@ def run(bytes_per_s, median_wait_s=0.0):
     fetch = {
         "wire_bytes": 10 * bytes_per_s,
         "seconds": 9.0,
-        "stood_s": 1.0,
-        "awaited_pages": 9,
+        "stalled_s": 1.0,
+        "faulted_pages": 9,
         "median_wait_s": median_wait_s,
     }
     return Measurement(10.0, 0.05, 1.0, 0, 1 << 30, rounds=[fetch])

@@ -56,7 +56,7 @@ def test_mutant_failure_is_found_shrunk_and_saved_as_a_scenario(
     assert len(shrunk.lines) < len(parse_schedule(chaos_run.schedule).lines) / 4
     assert verdict is Verdict.FAIL
     assert run_simulated(path).result.verdict is not Verdict.FAIL, "it is the mutant that fails"
-    assert summarize([chaos_run])["broken"][0]["seed"] == chaos_run.seed
+    assert summarize([chaos_run])["failed_runs"][0]["seed"] == chaos_run.seed
     assert format_summary(summarize([chaos_run]))[-1].startswith("fail")
 
 
@@ -67,8 +67,8 @@ def test_scripts_use_standard_spellings_and_json_keeps_the_old_keys() -> None:
 
     assert "unpause" in verbs
     assert not verbs & OLD_VERBS.keys()
-    assert "thaw" in data["deeds"]
-    assert not data["deeds"].keys() & set(OLD_VERBS.values())
+    assert "thaw" in data["actions"]
+    assert not data["actions"].keys() & set(OLD_VERBS.values())
 
 
 def test_run_in_which_nothing_happened_is_inconclusive_and_says_what_it_lacks():

@@ -180,7 +180,7 @@ public abstract class StartClusterNodeBody : NodeCmdlet
             // As on Windows, -ForceQuorum is itself the operator's word that no other node runs.
             Api.Post(
                 $"/quorum/force",
-                new { nodes, oath = true, ignore_persistent_state = IgnorePersistentState.IsPresent });
+                new { nodes, confirm = true, ignore_persistent_state = IgnorePersistentState.IsPresent });
         }
         catch (HvlabException error) when (error.Code == "quorum-present")
         {

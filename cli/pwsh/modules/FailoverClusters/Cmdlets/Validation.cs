@@ -58,7 +58,7 @@ public abstract class TestClusterBody : ScopedCmdlet
         }
         var report = Api.Get($"/validations/{number}/report");
         var path = $"{folder}{report.Str("report")}.htm";
-        var summary = $"\nTest Result:\n{validation.Str("result")}\n{validation.Str("sentence")}\nTest report file: {path}";
+        var summary = $"\nTest Result:\n{validation.Str("result")}\n{validation.Str("message")}\nTest report file: {path}";
         if (validation.Str("result") == "ClusterApproved")
             WriteVerbose(summary);
         else

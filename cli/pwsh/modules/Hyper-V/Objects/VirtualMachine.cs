@@ -157,7 +157,7 @@ public sealed partial class VirtualMachine : VirtualizationObject, ILoggedByName
         var row when StateOf(row) == VMState.Other =>
             (VMOperationalStatus.Degraded, VMOperationalStatus.CommunicationFailed, $"Node {row.Str("node")} does not answer"),
         // Without a hold, the guest waits for the pages of a post-copy.
-        var row when StateOf(row) == VMState.PausedCritical && row["holds"]?.AsArray().Count == 0 =>
+        var row when StateOf(row) == VMState.PausedCritical && row["pause_reasons"]?.AsArray().Count == 0 =>
             (VMOperationalStatus.Degraded, VMOperationalStatus.MigratingVirtualMachine, row.Str("reason")),
         var row when StateOf(row) == VMState.PausedCritical =>
             (VMOperationalStatus.Degraded, VMOperationalStatus.CriticalIoError, "Disk(s) encountered critical IO errors"),

@@ -2,6 +2,6 @@
 about: hot pages of which 64 bytes change, over 1 Gbit/s
 fixed: {memory: 1GiB, workload: "records:rate=500MB/s,set=32MiB", link: 1Gbit/s}
 cases:
-  - {name: delta, delta: 64MiB, marking: sent}
-  - {name: "delta, peek", delta: 64MiB, marking: peek}
-  - {name: no delta, marking: sent}
+  - {name: delta, delta: 64MiB, clear_dirty: sent}
+  - {name: "delta, peek", delta: 64MiB, clear_dirty: peek}
+  - {name: no delta, clear_dirty: sent}

@@ -3,7 +3,7 @@ fixed:
   memory: 32MiB
   link: 400Mbit/s
   workload: "uniform:rate={writes},set=30MiB"
-  marking: round  # as theory assumes: a round sends every page that was written during the last
+  clear_dirty: round  # as theory assumes: a round sends every page that was written during the last
 factors:
   writes: [2MB/s, 10MB/s, 20MB/s, 30MB/s]
 plots: {x: writes, y: copy_s}

@@ -126,7 +126,7 @@ def connected():
 
 
 def test_round_has_the_times_of_the_target():
-    fetched = RoundRecord(0, 0, 0, 0, 2.0, 0, stood_s=7.0, guest_wait_s=8.0)
+    fetched = RoundRecord(0, 0, 0, 0, 2.0, 0, stalled_s=7.0, guest_wait_s=8.0)
     with connected() as (server, there, serving):
         there.sendall(encode_frame(PagesComplete(A, fetched)))
 

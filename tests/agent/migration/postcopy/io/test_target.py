@@ -78,7 +78,7 @@ async def test_guest_resumes_with_missing_pages_and_memory_ends_consistent(
         assert served.round == 1
         assert served.pages > missing, "the registers travel in any case"
         assert served.guest_wait_s is not None, "the target sends receipts"
-        assert bool(served.guest_wait_s) == bool(served.awaited_pages)
+        assert bool(served.guest_wait_s) == bool(served.faulted_pages)
         await works(there)
         there.vms.set_holds(VM, NEXT, Hold.OPERATOR)
         paused = await there.wait_for(GuestPaused)

@@ -54,7 +54,7 @@ class Way:
 
 
 @contextmanager
-def way(travel: MigrationOptions, vm_pages: int = VM_PAGES) -> Iterator[Way]:
+def way(transfer_options: MigrationOptions, vm_pages: int = VM_PAGES) -> Iterator[Way]:
     arrivals: queue.Queue[StreamEvent] = queue.Queue()
     written = np.zeros(vm_pages, np.bool_)
     with ExitStack() as opened:
@@ -63,7 +63,7 @@ def way(travel: MigrationOptions, vm_pages: int = VM_PAGES) -> Iterator[Way]:
             for name in ("here", "there")
         )
         here = []
-        for number in range(1, travel.streams + 1):
+        for number in range(1, transfer_options.streams + 1):
             with socket.create_server(("127.0.0.1", 0)) as server:
                 here.append(socket.create_connection(server.getsockname()))
                 receiver = PageReceiver(
@@ -81,11 +81,18 @@ def way(travel: MigrationOptions, vm_pages: int = VM_PAGES) -> Iterator[Way]:
             here,
             source,
             ATTEMPT,
-            checked=travel.checked,
-            encoders=create_encoders(travel, vm_pages),
+            checked=transfer_options.checked,
+            encoders=create_encoders(transfer_options, vm_pages),
         )
         opened.enter_context(closing(sender))
-        yield Way(source, target, sender, arrivals, travel.streams, travel.rate_bytes_per_s)
+        yield Way(
+            source,
+            target,
+            sender,
+            arrivals,
+            transfer_options.streams,
+            transfer_options.rate_bytes_per_s,
+        )
 
 
 def fill(memory: VmMemory) -> None:
@@ -124,8 +131,8 @@ def writing(memory: VmMemory) -> Iterator[None]:
 def test_memories_match_after_final_round_for_every_codec(
     compress: Compress, delta_bytes: int, streams: int, checked: bool
 ) -> None:
-    travel = MigrationOptions(streams, compress, delta_bytes=delta_bytes, checked=checked)
-    with way(travel) as path:
+    transfer_options = MigrationOptions(streams, compress, delta_bytes=delta_bytes, checked=checked)
+    with way(transfer_options) as path:
         fill(path.source)
         with writing(path.source):
             rounds = [path.send(0, all_pages(VM_PAGES))]
@@ -133,9 +140,9 @@ def test_memories_match_after_final_round_for_every_codec(
         rounds.append(path.send(5, runs_from_numbers(HOT)))
         assert np.array_equal(path.source.array, path.target.array)
     if compress is Compress.ZSTD:
-        assert rounds[0].packed_pages >= 250
+        assert rounds[0].compressed_pages >= 250
     if compress is Compress.OFF:
-        assert sum(sent.packed_pages for sent in rounds) == 0
+        assert sum(sent.compressed_pages for sent in rounds) == 0
     assert rounds[0].delta_pages == 0
     if delta_bytes == 64 * MIB:
         assert min(sent.delta_pages for sent in rounds[1:]) > 0
@@ -183,7 +190,7 @@ def test_auto_compression_compresses_text_on_slow_link() -> None:
     with way(MigrationOptions(compress=Compress.AUTO, rate_bytes_per_s=4_000_000)) as path:
         path.source.array[:] = text_pages(VM_PAGES)
         sent = path.send(0, all_pages(VM_PAGES))
-        assert sent.packed_pages >= 0.5 * VM_PAGES
+        assert sent.compressed_pages >= 0.5 * VM_PAGES
         assert np.array_equal(path.source.array, path.target.array)
 
 
@@ -191,7 +198,7 @@ def test_auto_compression_leaves_random_pages_uncompressed() -> None:
     with way(MigrationOptions(compress=Compress.AUTO, rate_bytes_per_s=200_000_000)) as path:
         path.source.array[:] = random_pages(VM_PAGES)
         sent = path.send(0, all_pages(VM_PAGES))
-        assert sent.packed_pages == 0
+        assert sent.compressed_pages == 0
         assert sent.wire_bytes <= 1.01 * VM_PAGES * PAGE_BYTES
         assert np.array_equal(path.source.array, path.target.array)
 

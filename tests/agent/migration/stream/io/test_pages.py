@@ -173,7 +173,7 @@ def test_pages_rejected_by_batch_filter_are_not_sent() -> None:
             ready=lambda batch: minus(batch, Runs(np.array([100]), np.array([480]))),
         )
 
-        assert (sent.pages, sent.left_pages) == (120, 480)
+        assert (sent.pages, sent.deferred_pages) == (120, 480)
         assert [arrival.pages for arrival in way.landed()] == [120]
         assert way.target.array[:, 0].tolist() == [5] * 100 + [0] * 480 + [5] * 20
 
@@ -230,7 +230,7 @@ def test_pages_written_in_flight_are_deferred_and_neighbours_resent() -> None:
         sent = sending.result()
         (landed,) = way.landed()
 
-        assert (sent.pages, sent.left_pages, landed.pages) == (597, 3, 597)
+        assert (sent.pages, sent.deferred_pages, landed.pages) == (597, 3, 597)
         assert sent.wire_bytes == landed.wire_bytes > (600 + 2 * PIECE_PAGES - 3) * PAGE_BYTES
         alike = (way.source.array == way.target.array).all(axis=1)
         assert set(np.flatnonzero(~alike).tolist()) <= {5, 300, 301}
@@ -244,7 +244,7 @@ def test_checksum_mismatch_without_guest_write_fails_round() -> None:
 
 @pytest.mark.parametrize("streams", [1, 2])
 @pytest.mark.parametrize(
-    "travel",
+    "transfer_options",
     [
         MigrationOptions(compress=Compress.ZSTD),
         MigrationOptions(compress=Compress.AUTO),
@@ -252,10 +252,12 @@ def test_checksum_mismatch_without_guest_write_fails_round() -> None:
         MigrationOptions(compress=Compress.ZSTD, delta_bytes=64 << 20, checked=False),
     ],
 )
-def test_compressed_and_delta_pages_arrive_intact(travel: MigrationOptions, streams: int) -> None:
+def test_compressed_and_delta_pages_arrive_intact(
+    transfer_options: MigrationOptions, streams: int
+) -> None:
     rng = np.random.default_rng(9)
-    encoders = create_encoders(replace(travel, streams=streams), 3000)
-    with path(3000, streams, checked=travel.checked, encoders=encoders) as way:
+    encoders = create_encoders(replace(transfer_options, streams=streams), 3000)
+    with path(3000, streams, checked=transfer_options.checked, encoders=encoders) as way:
         scribble(rng, way.source, scattered(rng, 3000, 0.4))
         way.source.array[1000:2000] = np.arange(512, dtype=np.uint64) // 7
         sent = [way.send(0, all_pages(3000), zero_check=True)]
@@ -268,9 +270,9 @@ def test_compressed_and_delta_pages_arrive_intact(travel: MigrationOptions, stre
         for _ in range(5):
             assert len(way.landed()) == streams
         assert np.array_equal(way.source.array, way.target.array)
-    if travel.compress is Compress.ZSTD:
-        assert sum(report.packed_pages for report in sent) >= 1000
-    if travel.delta_bytes:
+    if transfer_options.compress is Compress.ZSTD:
+        assert sum(report.compressed_pages for report in sent) >= 1000
+    if transfer_options.delta_bytes:
         assert sum(report.delta_pages for report in sent) > 0
 
 

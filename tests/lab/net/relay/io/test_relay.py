@@ -187,7 +187,7 @@ async def _until_counted(
     while True:
         answer = await send_request(made.control, {"do": "counters"})
         for row in answer["wires"]:
-            seen = row["host"], row["way"], row["kind"], row["offered"]
+            seen = row["host"], row["direction"], row["kind"], row["offered"]
             if seen == ("a", "out", kind, offered):
                 return dict(row)
         await asyncio.sleep(0)
@@ -201,7 +201,7 @@ async def test_one_way_class_cut_blocks_only_that_class_until_healed(
         client, server = await made.pair()
         cut = Fault("lan", "a", "b", Impairment(cut=True), (TrafficClass.MIGRATION,))
         answer = await send_request(made.control, {"do": "hurt", "faults": dump([cut])})
-        assert answer == {"ways": 1}
+        assert answer == {"paths": 1}
         with client, server, made.ear(A) as a, made.ear(B) as b:
             client.send(b"held")
             server.send(b"the other way")
@@ -223,7 +223,7 @@ async def test_bytes_forwarded_by_the_kernel_on_a_clean_path_are_counted(
             await carry(client, server, bytes(1_000_000))
         rows = (await send_request(made.control, {"do": "counters"}))["wires"]
         counted = {
-            (row["host"], row["way"]): row["delivered_bytes"]
+            (row["host"], row["direction"]): row["delivered_bytes"]
             for row in rows
             if row["kind"] == "migration"
         }

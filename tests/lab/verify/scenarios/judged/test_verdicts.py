@@ -222,7 +222,7 @@ def test_outage_of_a_guest_that_stood_is_not_reported_twice():
         (request("vm save vm2"), "storage-move-failed", 1),
         (fault("kill node1"), "migration-failed", 0),
         (fault("kill node1"), "internal", 1),
-        (fault("kill node1"), "bad-words", 1),
+        (fault("kill node1"), "usage-error", 1),
         (request("vm stop vm1"), "migration-failed", 0),
         (request("vm stop vm2"), "migration-failed", 1),
     ],

@@ -143,7 +143,7 @@ def test_one_half_of_a_split_can_be_forced_and_stays_forced(after_s):
     fault = cut(cluster, FOUR[:2], FOUR[2:])
     cluster.run(after_s)
 
-    assert ask(cluster, ForceQuorum(FOUR[:2], False)).code == "oath-missing"
+    assert ask(cluster, ForceQuorum(FOUR[:2], False)).code == "confirmation-missing"
     assert isinstance(ask(cluster, ForceQuorum(FOUR[:2], True)), Accepted)
     check_status(cluster)
     assert shown(cluster).quorum["forced"]
@@ -167,7 +167,7 @@ def ignore_leases():
 @pytest.mark.parametrize(
     ("mutant", "fault", "text"),
     [
-        (trust_old_reports, without_majority, "vm2 is shown as Online"),
+        (trust_old_reports, without_majority, r"vm\d is shown as Online"),
         (ignore_leases, split_in_halves, "shows quorum"),
     ],
 )
@@ -186,10 +186,10 @@ def recorded_verdict(fault):
 
 
 def test_record_checker_catches_a_false_status():
-    assert recorded_verdict(without_majority) is Verdict.KEPT
-    assert recorded_verdict(split_in_halves) is Verdict.KEPT
+    assert recorded_verdict(without_majority) is Verdict.HOLDS
+    assert recorded_verdict(split_in_halves) is Verdict.HOLDS
     with trust_old_reports():
-        assert recorded_verdict(without_majority) is Verdict.BROKEN
+        assert recorded_verdict(without_majority) is Verdict.VIOLATED
 
 
 def test_status_shows_no_quorum_if_only_the_pending_votes_lack_it():

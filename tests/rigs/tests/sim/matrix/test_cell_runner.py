@@ -71,7 +71,7 @@ def test_pure_postcopy_survives_faults_from_its_empty_round_to_its_last_page() -
 
 @pytest.mark.slow
 def test_every_step_and_state_is_reached(played: dict[Cell, CellResult]) -> None:
-    met = {cell.moment for cell, came in played.items() if came.verdict is Verdict.KEPT}
+    met = {cell.moment for cell, came in played.items() if came.verdict is Verdict.HOLDS}
 
     assert {*STEP_MOMENTS, *STATE_MOMENTS} - met == set()
     assert len([cell for cell in played if not cell.moment.end]) == len(STEP_MOMENTS) * len(ALWAYS)
