@@ -58,7 +58,7 @@ demo-linux: $(RUNTIME) ## live-migrate a Linux VM under an open ssh session; nee
 setup: $(INSTALLED) bytecode ## create .venv, get PowerShell, compile its modules and build the Linux guest image; as root, install system-packages.txt
 	$(call install_system_packages,system-packages.txt)
 	@$(LINUX_IMAGE) || echo "setup: the tests of Linux guests will be skipped"
-	@$(VENV)/bin/python -m cli.pwsh.io.build || echo "setup: the PowerShell tests will be skipped"
+	@$(VENV)/bin/python -m windows.pwsh.io.build || echo "setup: the PowerShell tests will be skipped"
 
 setup-extended: setup ## also get the newest Python and the oldest PowerShell; as root, install system-packages-extended.txt
 	$(call install_system_packages,system-packages-extended.txt)
@@ -181,10 +181,10 @@ mutants: $(INSTALLED) bytecode ## plant a bug for each invariant in real process
 	@$(VENV)/bin/python -m pytest -v -n 3 --dist load --maxschedchunk 1 tests/live/faults/test_process_mutants.py
 
 rehearsal-runs: setup ## record the runs again that the judge's tests read
-	@HVLAB_RECORD_RUNS=1 $(VENV)/bin/python -m pytest -v -n 2 tests/lab/windows/rehearsal/live/test_pairs.py
+	@HVLAB_RECORD_RUNS=1 $(VENV)/bin/python -m pytest -v -n 2 tests/windows/rehearsal/live/test_pairs.py
 
 rehearse-mutants: $(INSTALLED) bytecode ## rehearse six careful scripts and their mutants, and count the misses; RESUME=1 goes on after a stop
-	@$(VENV)/bin/python -m tests.lab.windows.rehearsal.mutation $(if $(RESUME),--resume)
+	@$(VENV)/bin/python -m tests.windows.rehearsal.mutation $(if $(RESUME),--resume)
 
 MINUTES ?= 60
 

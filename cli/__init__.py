@@ -2,6 +2,6 @@
 
 Start at `app.py`, which builds the Typer program. `commands/` defines the commands against the
 `Session` interface in `session.py`, `render/` formats their output, and `io/` holds the HTTP client
-and the terminal. `pwsh/` implements `hvlab shell`. Commands that need the lab's machine are
-in `lab.commands`.
+and the terminal. Commands that need the lab's machine are in `lab.commands`, and those of the
+Windows tools in `windows.commands`.
 """

@@ -33,7 +33,6 @@ COMMAND_MODULES: Mapping[str, Sequence[str]] = {
     "cli.commands.csv": ("csv",),
     "cli.commands.events": ("events",),
     "cli.commands.validate": ("validate",),
-    "cli.commands.powershell": ("shell",),
     "cli.commands.sconfig": ("sconfig",),
 }
 """Each command module and the top-level commands that it defines."""

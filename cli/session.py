@@ -18,7 +18,6 @@ from cli.paths import path
 from cli.sse import ServerEvent
 
 if TYPE_CHECKING:
-    from cli.pwsh.options import ShellOptions
     from protocol.api.attempts import Attempt
     from protocol.api.groups import Group
     from protocol.api.nodes import Node
@@ -188,9 +187,6 @@ class CommandRunner(Protocol):
     """Runs commands: finds the lab, opens a session and exits with the command's code."""
 
     def run(self, call: CommonOptions, command: Command) -> None: ...
-
-    def run_shell(self, call: CommonOptions, options: "ShellOptions") -> None:
-        """Run PowerShell against the lab, and exit with its code."""
 
     def select_cluster(self, cluster: str) -> None:
         """Direct later commands to this cluster of the lab instead of the first (`""`)."""

@@ -40,10 +40,10 @@ WORKDIR /source
 COPY protocol/client/errors.py protocol/client/
 COPY protocol/errors.py protocol/
 COPY protocol/io/os_errors.py protocol/io/user_cache.py protocol/io/
-COPY cli/pwsh/io/cache.py cli/pwsh/io/download.py cli/pwsh/io/install.py cli/pwsh/io/
+COPY lab/deploy/pwsh/cache.py lab/deploy/pwsh/download.py lab/deploy/pwsh/install.py lab/deploy/pwsh/
 RUN . /packages/trust.sh && if [ "$POWERSHELL" = no ]; then mkdir /opt/powershell; \
     elif [ -d /packages/powershell ]; then mv /packages/powershell /opt/powershell; \
-    elif ! /opt/hvlab/bin/python -m cli.pwsh.io.install /opt/powershell; then \
+    elif ! /opt/hvlab/bin/python -m lab.deploy.pwsh.install /opt/powershell; then \
         echo "warning: building without PowerShell" >&2; \
         rm -rf /opt/powershell; mkdir /opt/powershell; fi \
     && chmod -R a+rX /opt/powershell
@@ -52,13 +52,13 @@ RUN . /packages/trust.sh && if [ "$POWERSHELL" = no ]; then mkdir /opt/powershel
 # because a container can run under the user's own id, and other strict labs compile more.
 FROM powershell AS modules
 ENV PATH=$PATH:/opt/powershell/bin XDG_CACHE_HOME=/cache/hvlab
-COPY cli/pwsh/io/build.py cli/pwsh/io/
-COPY cli/pwsh/base cli/pwsh/base
-COPY cli/pwsh/bin cli/pwsh/bin
-COPY cli/pwsh/catalogue cli/pwsh/catalogue
-COPY cli/pwsh/modules cli/pwsh/modules
+COPY windows/pwsh/io/build.py windows/pwsh/io/
+COPY windows/pwsh/base windows/pwsh/base
+COPY windows/pwsh/bin windows/pwsh/bin
+COPY windows/pwsh/catalogue windows/pwsh/catalogue
+COPY windows/pwsh/modules windows/pwsh/modules
 RUN mkdir --parents "$XDG_CACHE_HOME/hvlab" \
-    && if command -v pwsh; then /opt/hvlab/bin/python -m cli.pwsh.io.build; fi \
+    && if command -v pwsh; then /opt/hvlab/bin/python -m windows.pwsh.io.build; fi \
     && chmod -R a+rwX "$XDG_CACHE_HOME"
 
 FROM dependencies AS linux
@@ -90,6 +90,7 @@ COPY lab lab
 COPY linux_image linux_image
 COPY protocol protocol
 COPY san san
+COPY windows windows
 RUN /opt/hvlab/bin/pip install --quiet --no-index --no-deps --no-build-isolation \
     --no-warn-script-location --root /installed .
 

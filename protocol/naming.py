@@ -66,7 +66,7 @@ def file_key(path: str) -> str:
     Each character is replaced by its upper case if that is one character. Nothing is normalised.
     So ß and ss name different files, as do a composed and a decomposed accent. Volumes hold such
     pairs, so the rule cannot change, not even with the Python version.
-    `cli/pwsh/base/Files/FileNameComparer.cs` has the same rule.
+    `windows/pwsh/base/Files/FileNameComparer.cs` has the same rule.
     """
     if path.isascii():
         return path.upper()
@@ -171,7 +171,7 @@ def is_vm_name(name: str) -> bool:
 def file_name(name: str) -> str:
     """Return `name`, changed as far as a file or folder needs it. Several names may give one.
 
-    `VMLayout.FileName` in cli/pwsh/base/Files/ has the same rule.
+    `VMLayout.FileName` in windows/pwsh/base/Files/ has the same rule.
     """
     allowed = "".join(
         char if char.isprintable() and char not in NOT_IN_FILE_NAMES else "_" for char in name

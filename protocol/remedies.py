@@ -1,6 +1,6 @@
 """What a user can do about a refusal, as data. Each interface renders it in its own syntax.
 
-PowerShell does that in `cli/pwsh/base/Remedies.cs`.
+PowerShell does that in `windows/pwsh/base/Remedies.cs`.
 """
 
 import enum

@@ -8,7 +8,7 @@ from tests.support.needs import needs_program
 
 ROOT = Path(__file__).parent.parent
 FILES = {
-    "cli/pwsh/bin/hostname.sh": b"#!/bin/sh\necho\n",
+    "windows/pwsh/bin/hostname.sh": b"#!/bin/sh\necho\n",
     "compose/script-without-suffix": b"#!/bin/sh\necho\n",
     "docs/images/picture.png": b"\x89PNG\r\n\x1a\n\0\n",
     "tests/test_one.py": b"pass\n",

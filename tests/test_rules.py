@@ -27,22 +27,11 @@ MAY_IMPORT = {
     "console": {"protocol", "cli"},
     "hvlab": set[str](),
     "lab": {"protocol", "linux_image", "agent", "coordinator", "san", "cli", "console"},
+    "windows": {"protocol", "linux_image", "agent", "coordinator", "san", "cli", "console", "lab"},
 }
-WINDOWS_SIDE = ("cli/pwsh", "lab/winrm", "lab/windows")
-MAY_IMPORT_WINDOWS_SIDE = (
-    "cli/commands/powershell.py",
-    "cli/io/runner.py",
-    "cli/session.py",
-    "lab/commands/inventory.py",
-    "lab/commands/verify/rehearse.py",
-    "lab/commands/verify/whatif.py",
-    "lab/containers/debian.py",
-    "lab/containers/machine_image.py",
-    "lab/deploy/doctor.py",
-    "lab/deploy/winrm.py",
-    "lab/verify/chaos/campaign.py",
-)
-PURE = {"protocol", "linux_image", "agent", "coordinator", "san", "cli"}
+# The one entry point that imports `windows`. `lab/commands/program.py` loads its commands by name.
+DOCTOR_ENTRY_POINT = Path("lab/doctor.py")
+PURE = ("protocol", "linux_image", "agent", "coordinator", "san", "cli", "windows/pwsh")
 # The rest of the console is a web server.
 PURE_IN_CONSOLE = ("console/model", "console/views")
 IO_MODULES = {
@@ -163,6 +152,10 @@ def imports(module: Module) -> set[str]:
     return imported
 
 
+def is_in_pure_package(path: Path) -> bool:
+    return any(map(path.is_relative_to, PURE))
+
+
 def forbidden_imports(module: Module) -> Iterator[str]:
     """Packages follow MAY_IMPORT, and only `io/` and `__main__.py` import I/O modules."""
     path, package = module.path, module.package
@@ -171,9 +164,11 @@ def forbidden_imports(module: Module) -> Iterator[str]:
     forbidden = {*MAY_IMPORT, "tests"} - MAY_IMPORT[package] - {package}
     if path == COMPOSE_TEST_ENTRY_POINT:
         forbidden -= {"tests"}
+    if path == DOCTOR_ENTRY_POINT:
+        forbidden -= {"windows"}
     if path == SHARED_NAMES:
         forbidden -= {"protocol"}
-    pure = package in PURE and "io" not in path.parts and path.name != "__main__.py"
+    pure = is_in_pure_package(path) and "io" not in path.parts and path.name != "__main__.py"
     if any(path.is_relative_to(folder) for folder in PURE_IN_CONSOLE):
         pure = True
         forbidden |= {"nicegui"}
@@ -185,7 +180,7 @@ def forbidden_imports(module: Module) -> Iterator[str]:
         if (path, name) == ENTRY_POINT:
             continue
         top, *rest = name.split(".")
-        if top in forbidden or (pure and top in PURE and "io" in rest):
+        if top in forbidden or (pure and is_in_pure_package(Path(top, *rest)) and "io" in rest):
             yield f"{path} must not import {name}"
 
 
@@ -204,15 +199,6 @@ def checker_imports(module: Module) -> Iterator[str]:
             name.startswith("lab.")
             and not f"{name}.".startswith(("lab.verify.checker.", "lab.faults.impact."))
         ):
-            yield f"{module.path} must not import {name}"
-
-
-def windows_imports(module: Module) -> Iterator[str]:
-    """Labs, failure tests and benchmarks do not depend on the tools for Windows administrators."""
-    if any(map(module.path.is_relative_to, ("tests", *WINDOWS_SIDE, *MAY_IMPORT_WINDOWS_SIDE))):
-        return
-    for name in sorted(imports(module)):
-        if any(map(Path(*name.split(".")).is_relative_to, WINDOWS_SIDE)):
             yield f"{module.path} must not import {name}"
 
 
@@ -333,7 +319,7 @@ def missing_assertions(module: Module) -> Iterator[str]:
 
 def searched_messages(module: Module) -> Iterator[str]:
     """The cluster's programs decide on codes, never on a part of a message."""
-    if module.package not in PURE or module.path.as_posix() in MAY_SEARCH_MESSAGES:
+    if not is_in_pure_package(module.path) or module.path.as_posix() in MAY_SEARCH_MESSAGES:
         return
     for node in module.nodes:
         match node:
@@ -428,7 +414,6 @@ def unquoted_advice(module: Module) -> Iterator[str]:
 MODULE_RULES = (
     forbidden_imports,
     checker_imports,
-    windows_imports,
     build_dependent_names,
     sleeps_and_mocks,
     undeclared_imports,
@@ -494,7 +479,10 @@ INVALID_EXAMPLES: list[tuple[Rule, str, str]] = [
     (checker_imports, "lab/verify/checker/copies.py", "import time"),
     (checker_imports, "lab/verify/checker/copies.py", "from lab.faults import live"),
     (checker_imports, "lab/faults/impact.py", "from lab.faults import live"),
-    (windows_imports, "lab/faults/live.py", "from lab.windows import whatif"),
+    (forbidden_imports, "lab/faults/live.py", "from windows import whatif"),
+    (forbidden_imports, "cli/io/runner.py", "import windows.pwsh.options"),
+    (forbidden_imports, "windows/pwsh/options.py", "import subprocess"),
+    (forbidden_imports, "windows/pwsh/options.py", "from windows.pwsh.io import build"),
     (imported_tests, "tests/test_a.py", "from tests.test_b import helper"),
     (build_dependent_names, "cli/io/shell.py", "import os\nos.memfd_create('request')"),
     (build_dependent_names, "lab/kill.py", "from signal import pidfd_send_signal"),
@@ -576,4 +564,5 @@ def test_undocumented_or_unpinned_dependency_is_rejected(tmp_path: Path) -> None
         "architecture.md does not mention san/",
         "architecture.md does not mention cli/",
         "architecture.md does not mention console/",
+        "architecture.md does not mention windows/",
     ]

@@ -27,7 +27,7 @@ tests/rigs/tests/sim/partitions/test_partitions.py:
   - "!test_only_the_side_with_quorum_*[5-DiskOnly]"
 
 # Each fault runs live under the flawed script. The judge gets the mended scripts' stored runs in `make test`.
-tests/lab/windows/rehearsal/live/test_pairs.py:
+tests/windows/rehearsal/live/test_pairs.py:
   - test_only_the_flawed_script_has_a_finding[mended-*]
   - test_only_the_flawed_script_has_a_finding[flawed-stop-without-finally]
 
@@ -120,13 +120,13 @@ tests/live/networks/test_adapters.py:
   - test_service_is_silent_on_a_vlan_also_after_a_migration[loopback]
 
 # Further releases and names.
-tests/live/powershell/test_signatures.py:
+tests/windows/live/powershell/test_signatures.py:
   - test_modules_compile_and_list_their_objects_in_every_strict_release[201?]
-tests/live/powershell/test_cmdlet_names.py:
+tests/windows/live/powershell/test_cmdlet_names.py:
   - test_awkward_name_gives_the_results_of_a_plain_one[longest]
 
 # Each of Ansible's two connections runs one of the two plays.
-tests/live/remoting/test_ansible.py:
+tests/windows/live/remoting/test_ansible.py:
   - test_play_restarts_a_node_and_its_guest_never_stops[*-winrm]
   - test_basic_modules_give_the_results_of_windows[psrp-*]
 
@@ -135,7 +135,7 @@ tests/live/manual/test_failure_examples.py:
   - test_examples_pass[netns]
 
 # Further places of a gap.
-tests/lab/windows/rehearsal/live/test_command.py:
+tests/windows/rehearsal/live/test_command.py:
   - test_gap_removes_no_finding_of_a_strict_rehearsal[*]
   - "!test_gap_removes_no_finding_of_a_strict_rehearsal[before]"
   - "!test_gap_removes_no_finding_of_a_strict_rehearsal[catch]"

@@ -1,5 +1,6 @@
-"""Answers questions about a user's own Windows cluster.
+"""The tools for Windows administrators. They build on `lab`, and only entry points import them.
 
-`rehearsal/` finds out what a PowerShell script does when the cluster fails under it, and `whatif/`
-what a cluster's design does at each failure.
+Start at `commands/`. `pwsh/` is PowerShell with its modules, and `winrm/` serves it to remote
+clients. `rehearsal/` finds out what a script does when the cluster fails under it. `importing/`
+turns a real cluster into a topology, and `whatif/` answers what its design does at each failure.
 """

@@ -38,7 +38,6 @@ from cli.io.terminal import Terminal
 from cli.mistakes.calls import is_malformed
 from cli.mistakes.doubts import misread_option
 from cli.mistakes.help_words import move_leading_help, respell_help
-from cli.pwsh.options import ShellOptions
 from cli.session import Command, CommonOptions
 from protocol.client.errors import LabError
 from protocol.client.io.api_client import RETRY_TIMEOUT_S
@@ -113,7 +112,7 @@ class LiveRunner:
         self.out = out or Terminal()
         self.stderr = stderr or Terminal(stderr=True)
         self.timeout_s, self.poll_interval_s = timeout_s, look_every_s
-        self._cluster = ""
+        self.cluster = ""
 
     def api_for(self, options: CommonOptions) -> str:
         """Return the API URL: from the options, else from $HVLAB_API, else from the running lab."""
@@ -137,7 +136,7 @@ class LiveRunner:
         )
 
     def select_cluster(self, cluster: str) -> None:
-        self._cluster = cluster
+        self.cluster = cluster
 
     def prompt(self, options: CommonOptions, question: str) -> str | None:
         return None if options.as_json else self.read_answer(question)
@@ -148,7 +147,7 @@ class LiveRunner:
         async def live() -> int:
             client = Client(url, timeout_s=self.timeout_s)
             session = self.session(client, call)
-            return await command(session.for_cluster(self._cluster) if self._cluster else session)
+            return await command(session.for_cluster(self.cluster) if self.cluster else session)
 
         try:
             code = run(live())
@@ -156,28 +155,6 @@ class LiveRunner:
             if type(error) is Unreachable and (remedy := self._no_api_remedy(url)):
                 raise Unreachable(f"{error}: {remedy}") from error
             raise
-        raise typer.Exit(code)
-
-    def run_shell(self, call: CommonOptions, options: ShellOptions) -> None:
-        from cli.pwsh.io.command import check_script, run_shell  # deferred: for this command only
-
-        if options.only_check and options.file is not None:
-            raise typer.Exit(
-                check_script(options.file, as_json=call.as_json, out=self.out, stderr=self.stderr)
-            )
-
-        url = self.api_for(call)
-        code = run_shell(
-            url,
-            self._cluster,
-            options,
-            as_json=call.as_json,
-            timeout_s=self.timeout_s,
-            find_folder=self.find_folder,
-            out=self.out,
-            stderr=self.stderr,
-            is_looked_up=url not in (call.api, os.environ.get("HVLAB_API")),
-        )
         raise typer.Exit(code)
 
 

@@ -1,23 +1,16 @@
-"""The commands about this machine: `hvlab doctor` and `hvlab image`."""
+"""`hvlab image`: build the Linux guest, and convert container images."""
 
-import mmap
-import platform
-from collections.abc import Sequence
-from dataclasses import asdict
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
-from cli.errors import EXIT_FAILED, BadContainerImage, Interrupted, NoLinuxImage
+from cli.errors import BadContainerImage, Interrupted, NoLinuxImage
 from cli.session import Json, examples
 from lab.commands.labs import print_json
 from lab.process.interrupts import interrupt_on_termination
 from linux_image.io.cache import INTERRUPTED, LinuxImage, build_image, image_folder, read_image
 from linux_image.recipe import PACKAGES, ImageError
-
-if TYPE_CHECKING:
-    from lab.deploy.doctor import Check
 
 group = typer.Typer(
     no_args_is_help=True, help="Build the built-in Linux guest, and convert container images."
@@ -30,59 +23,6 @@ Folder = Annotated[
         help="The image's folder. Default: $HVLAB_LINUX_IMAGE, or else your cache.",
     ),
 ]
-
-
-def doctor(
-    kvm: Annotated[
-        bool,
-        typer.Option(
-            "--kvm",
-            help="Instead, migrate a Linux guest under KVM and verify it. Exits with 1 on failure.",
-        ),
-    ] = False,
-    as_json: Json = False,
-) -> None:
-    """List the optional features of this machine, and what each missing one costs.
-
-    The default lab needs none of them, so the exit code is 0 even if some are missing.
-    """
-    from lab.deploy.doctor import check_machine
-
-    if not kvm:
-        _print_checks(check_machine(), as_json)
-        return
-    from lab.commands.demo.kvm_trial import check_kvm_fully
-
-    checks = check_kvm_fully()
-    _print_checks(checks, as_json)
-    if any(check.problem for check in checks):
-        raise typer.Exit(EXIT_FAILED)
-
-
-def _print_checks(checks: "Sequence[Check]", as_json: bool) -> None:
-    if as_json:
-        print_json(
-            {
-                "kernel": platform.release(),
-                "machine": platform.machine(),
-                "page_bytes": mmap.PAGESIZE,
-                "python": platform.python_version(),
-                "checks": [
-                    {**asdict(entry), "available": entry.problem is None} for entry in checks
-                ],
-            }
-        )
-        return
-    typer.echo(
-        f"Linux {platform.release()} on {platform.machine()}, {mmap.PAGESIZE // 1024} KiB pages, "
-        f"Python {platform.python_version()}"
-    )
-    for check in checks:
-        if check.problem is None:
-            typer.echo(f"ok       {check.name}" + (f": {check.detail}" if check.detail else ""))
-        else:
-            typer.echo(f"missing  {check.name}: {check.problem}")
-            typer.echo(f"         Effect: {check.cost}.\n         Remedy: {check.remedy}.")
 
 
 @group.command(
@@ -175,5 +115,4 @@ def _describe(image: LinuxImage, as_json: bool) -> None:
 
 
 def add_to(app: typer.Typer) -> None:
-    app.command(epilog=examples("hvlab doctor", "hvlab doctor --json"))(doctor)
     app.add_typer(group, name="image")

@@ -90,6 +90,6 @@ def _download(version: str, folder: Path) -> None:
     if prefix := powershell_prefix():
         shutil.copytree(prefix, folder / "powershell", symlinks=True)
     else:
-        from cli.pwsh.io.install import install
+        from lab.deploy.pwsh.install import install
 
         install(folder / "powershell")

@@ -64,7 +64,7 @@ COMPILING_DOCKERFILE = """\
 FROM {tag}
 ENV XDG_CACHE_HOME=/var/cache/hvlab
 USER root
-RUN python -m cli.pwsh.io.build && chmod -R a+rwX "$XDG_CACHE_HOME"
+RUN python -m windows.pwsh.io.build && chmod -R a+rwX "$XDG_CACHE_HOME"
 USER hvlab
 """
 """Without the compiled modules, each container of compose/run.yaml would compile them again."""
@@ -72,7 +72,7 @@ USER hvlab
 
 def powershell_prefix() -> Path | None:
     """Return the folder of this machine's PowerShell if it is conda-forge's, which can be moved."""
-    from cli.pwsh.io.install import find_pwsh
+    from lab.deploy.pwsh.install import find_pwsh
 
     program = find_pwsh()
     parents = program.resolve().parents[:2] if program else ()

@@ -7,7 +7,6 @@ import shutil
 import subprocess
 import sys
 import tempfile
-from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -22,15 +21,10 @@ from agent.vm.qemu.io.probe import (
     probe_support,
 )
 from agent.vm.qemu.io.trial import try_qemu
-from cli.errors import CliError
-from cli.pwsh.command_line import ALLOW_VARIABLE
-from cli.pwsh.io.install import REMEDY, find_pwsh, is_tested
-from cli.pwsh.io.trial import try_cmdlet
 from lab.deploy import etcd
 from lab.net.compose import engine
 from lab.net.netns import rootless
 from lab.process.namespaces import missing_capabilities
-from lab.process.wsl import is_wsl
 from linux_image.io.cache import find_image
 from linux_image.io.packages import check_requirements
 from linux_image.recipe import BuildError, ImageError
@@ -132,32 +126,6 @@ def check_netns_kernel() -> Check:
         "--fabric netns cannot set these up",
         "use --fabric loopback, or a kernel that has these options",
     )
-
-
-def check_powershell() -> Check:
-    """Run a cmdlet if there is a pwsh. This compiles the modules, but downloads nothing."""
-    cost = "hvlab shell and WinRM do not work"
-    try:
-        if (pwsh := find_pwsh()) is None:
-            cost = "hvlab shell and WinRM download PowerShell on first use, which needs a network"
-            return Check("pwsh", "not installed", cost, f"run hvlab shell once, or {REMEDY}")
-        version = try_cmdlet()
-    except CliError as error:
-        return Check("pwsh", str(error).removesuffix(f": {REMEDY}"), cost, REMEDY)
-    detail = f"a cmdlet ran in PowerShell {version} ({pwsh})"
-    if not is_tested(version):
-        detail += ", but hvlab is not tested with this version"
-    return Check("pwsh", None, cost, REMEDY, detail)
-
-
-def check_wsl(kernel_release: str, environ: Mapping[str, str]) -> list[Check]:
-    """Under WSL, say which programs of the real Windows a script can run."""
-    if not is_wsl(kernel_release, environ):
-        return []
-    detail = "hvlab runs under WSL; PowerShell scripts cannot start Windows' own programs"
-    if allowed := environ.get(ALLOW_VARIABLE):
-        detail += f", except those in {ALLOW_VARIABLE}: {allowed}"
-    return [Check("WSL", None, cost="", remedy="", detail=detail)]
 
 
 def check_etcd() -> Check:
@@ -298,8 +266,6 @@ def check_machine() -> list[Check]:
             "the lab in compose/ needs an engine elsewhere",
             "install the Debian packages docker.io and docker-compose (Ubuntu: docker-compose-v2)",
         ),
-        check_powershell(),
-        *check_wsl(os.uname().release, os.environ),
         *check_linux_guests(tracking_problem is None),
         check_linux_image(),
         check_vhdx(),

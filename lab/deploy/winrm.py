@@ -7,15 +7,15 @@ import sys
 from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
 
-from cli.pwsh.io.install import NoPowerShell, require_pwsh
 from lab.common.errors import LabError, StartFailed
+from lab.deploy.pwsh.install import NoPowerShell, require_pwsh
 from lab.deploy.tokens import create_secret
 from lab.process.home import WINRM_HOST, EndpointRecord, Home, LabRecord, update_record
 from lab.process.procfs import is_running
 from lab.process.spawn import SpawnedProcess, kill, spawn, terminate, wait_until_ready
 from protocol.io.os_errors import in_words
 
-PROGRAM = (sys.executable, "-m", "lab.winrm")
+PROGRAM = (sys.executable, "-m", "windows.winrm")
 READY_TIMEOUT_S = 120.0
 """Long enough to compile PowerShell's startup hook on a busy machine."""
 
@@ -93,8 +93,10 @@ async def restart_endpoint(lab: LabRecord, node: str) -> LabRecord:
     if not old:
         return lab
     await kill(endpoint.process for endpoint in old)
+    # An endpoint that an older release started has another module in its stored command line.
+    wanted = [(node, each.port, (*PROGRAM, *each.argv[len(PROGRAM) :])) for each in old]
     try:
-        return await _start(lab, [(node, endpoint.port, endpoint.argv) for endpoint in old])
+        return await _start(lab, wanted)
     except StartFailed as exc:
         raise StartFailed(f"{node} was restarted, but not its WinRM endpoint: {exc}") from exc
 

@@ -15,7 +15,7 @@ ALWAYS_NEEDED = frozenset(("agent", "coordinator"))
 DEFERRED_MODULES = {
     "agent": ("agent.io.program",),
     "san": ("san.io.program",),
-    "lab.winrm": ("lab.winrm.io.program",),
+    "windows.winrm": ("windows.winrm.io.program",),
     "lab.commands.observers": ("lab.deploy.worker_probe",),
     "lab": (
         "lab.commands.resume",

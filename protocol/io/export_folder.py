@@ -1,6 +1,6 @@
 """Finds the manifest of an export, whose folder may have been renamed.
 
-`cli/pwsh/base/Files/ExportFolder.cs` has the same rule.
+`windows/pwsh/base/Files/ExportFolder.cs` has the same rule.
 """
 
 from pathlib import Path

@@ -46,7 +46,7 @@ PROGRAM_GROUPS = (
         "lab.commands.observers",
         "lab.commands.port_forward",
         "lab.deploy.etcd_proxy",
-        "lab.winrm",
+        "windows.winrm",
     ),
 )
 """The programs of a group use the same libraries, and are forked from one process."""

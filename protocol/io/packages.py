@@ -17,6 +17,7 @@ PACKAGES = (
     "linux_image",
     "protocol",
     "san",
+    "windows",
 )
 
 ROOT = Path(__file__).resolve().parents[2]

@@ -8,14 +8,15 @@ from typing import Any
 
 import uvloop
 
-from cli.app import build
+from cli.app import COMMAND_MODULES, build
 from cli.io.runner import LiveRunner, invoke
 from cli.io.terminal import Terminal
 
 # The first loop of a process opens a pipe for all of them, which is no leak of any test.
 uvloop.new_event_loop().close()
 
-PROGRAM = functools.cache(build)
+MODULES = {**COMMAND_MODULES, "windows.commands.shell": ("shell",)}
+PROGRAM = functools.cache(functools.partial(build, modules=MODULES))
 
 
 @dataclass(frozen=True)

@@ -32,8 +32,6 @@ from cli.errors import (
     UsageError,
     error_json,
 )
-from cli.pwsh.io.install import NoPowerShell
-from cli.pwsh.options import NodeUnreachable
 from cli.results import OperationFailed
 from cli.waiting import GroupFailed, MovedElsewhere, Superseded, VmFailed
 from coordinator.migration.machine import State
@@ -53,16 +51,15 @@ from lab.common.errors import (
     UnknownFabric,
     UnknownNode,
 )
+from lab.deploy.pwsh.install import NoPowerShell
 from lab.deploy.shared_folder import ContainerStopped
 from lab.faults.catalog import CATALOG
-from lab.topology.importing.collected import Cluster as CollectedCluster
 from lab.topology.topology import builtin_names, topology_schema
 from lab.verify.checker.record import KINDS
 from lab.verify.scenarios.execution import Diverged
 from lab.verify.scenarios.judged.runner import InvariantViolated
 from lab.verify.scenarios.live.triggers import TriggerMissed
 from lab.verify.simulation.faults.catalog import FAULTS
-from lab.winrm.inventory import Connection, build_inventory
 from protocol.error_codes import OTHER_STATUSES, ErrorCode
 from protocol.event_ids import EventId
 from protocol.messages import RoundRecord
@@ -73,6 +70,9 @@ from tests.rigs.sim.matrix.cell_runner import CellResult, Verdict
 from tests.rigs.sim.matrix.cells import CELLS
 from tests.rigs.sim.matrix.report import to_json
 from tests.support.pwsh import PowerShell
+from windows.importing.collected import Cluster as CollectedCluster
+from windows.pwsh.options import NodeUnreachable
+from windows.winrm.inventory import Connection, build_inventory
 
 CLI_ERRORS = (
     CliError,

@@ -34,8 +34,6 @@ from lab.common.errors import LabError
 from lab.deploy.kept_vms import read_kept
 from lab.faults.listing import Listing
 from lab.process.home import read_record as read_lab
-from lab.topology.importing.cluster import import_cluster
-from lab.topology.importing.collected import load_collected
 from lab.topology.topology import load_topology, parse_topology
 from lab.topology.unemulated import require_emulated
 from lab.verify.checker.evidence import overall_verdict
@@ -74,6 +72,8 @@ from tests.compatibility.pins import (
     unpack_files,
 )
 from tests.support.compatibility.stored import BLOCK, files_on_volume, superblock_of
+from windows.importing.cluster import import_cluster
+from windows.importing.collected import load_collected
 
 COMMON_ROWS = {"cluster", "view", "counter", "node", "vm", "attempt", "event"}
 PLAIN_ROWS = {

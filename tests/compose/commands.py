@@ -11,8 +11,8 @@ from typing import Any
 from cli.errors import EXIT_FAILED, EXIT_OK
 from lab.common.errors import LabError
 from lab.net.compose.docker import ROOT, compose_argv, run_command
-from lab.windows.rehearsal import example
 from tests.compose.project import Note, expect
+from windows.rehearsal import example
 
 FILE = "run.yaml"
 TOPOLOGY = ROOT / "docs/examples/whatif/office.yaml"

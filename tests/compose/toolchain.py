@@ -11,9 +11,9 @@ import tempfile
 from collections.abc import Callable
 from pathlib import Path
 
-from cli.pwsh.io import download
-from cli.pwsh.io.cache import cache_folder, locked
-from cli.pwsh.io.install import CHANNEL, COMPLETE
+from lab.deploy.pwsh import download
+from lab.deploy.pwsh.cache import cache_folder, locked
+from lab.deploy.pwsh.install import CHANNEL, COMPLETE
 from lab.net.compose.docker import run_command
 from linux_image.io.mirror import find_mirrors
 

@@ -150,7 +150,7 @@ Steps for implementing live migration:
       - tests/coordinator/membership/io/test_installations.py::test_remote_management_methods_are_toggled_individually
   - claim: The easiest way to use PowerShell is an interactive session on the node.
     tests:
-      - tests/cli/pwsh/io/test_base.py::test_remote_sessions_have_their_own_state_and_their_nodes_features
+      - tests/windows/pwsh/io/test_base.py::test_remote_sessions_have_their_own_state_and_their_nodes_features
       - tests/live/manual/test_guide.py::test_guide_commands_produce_the_documented_output[steps-for-implementing-live-migration]
   - claim: The guide's PowerShell commands are entered in such a session.
     tests:
@@ -174,7 +174,7 @@ Steps for implementing live migration:
       - tests/live/manual/test_guide.py::test_guide_commands_produce_the_documented_output[steps-for-implementing-live-migration]
   - claim: The servers are joined into one cluster.
     tests:
-      - tests/live/failoverclusters/test_membership.py::test_evicted_node_forms_a_second_cluster
+      - tests/windows/live/failoverclusters/test_membership.py::test_evicted_node_forms_a_second_cluster
       - tests/live/membership/test_cluster_creation.py::test_an_api_is_enough_to_form_a_cluster_with_its_disks_and_vms
       - tests/console/live/test_guide.py::test_guide_step_can_be_completed_with_the_mouse[create-a-cluster]
 
@@ -191,13 +191,13 @@ Validate the cluster configuration:
       - tests/console/live/test_guide.py::test_guide_step_can_be_completed_with_the_mouse[validate-a-configuration]
   - claim: PowerShell can run the tests.
     tests:
-      - tests/live/failoverclusters/test_operations.py::test_validation_writes_its_report
+      - tests/windows/live/failoverclusters/test_operations.py::test_validation_writes_its_report
   - claim: The cmdlets are in a module that the session imports.
     tests:
       - tests/live/manual/test_guide.py::test_guide_commands_produce_the_documented_output[validate-the-cluster-configuration]
   - claim: The import requires the feature on the session's node.
     tests:
-      - tests/cli/pwsh/io/test_base.py::test_remote_sessions_have_their_own_state_and_their_nodes_features
+      - tests/windows/pwsh/io/test_base.py::test_remote_sessions_have_their_own_state_and_their_nodes_features
   - claim: Test-Cluster tests the given servers.
     tests:
       - tests/coordinator/validation/test_runner.py::test_nodes_are_validated_before_there_is_a_cluster

@@ -13,14 +13,14 @@ import pytest
 from coordinator.resources.io.schemas import SettingsBody
 from lab.bench.experiment.design import load_experiment
 from lab.common.errors import TopologyError
-from lab.topology.importing.cluster import import_cluster
-from lab.topology.importing.collected import Cluster
-from lab.topology.importing.naming import Namespace, host_name
 from lab.topology.topology import Topology, parse_topology
 from lab.verify.checker.record import KINDS
 from lab.verify.scenarios.script import ScriptError, parse
 from lab.verify.scenarios.script_checks import find_error
 from protocol.naming import name_key
+from windows.importing.cluster import import_cluster
+from windows.importing.collected import Cluster
+from windows.importing.naming import Namespace, host_name
 
 LAB = {
     "name": "lab",
@@ -28,7 +28,7 @@ LAB = {
     "networks": {"lan": {"subnet": "10.0.1.0/24"}},
     "nodes": {"node1": {}},
 }
-COLLECTED = json.loads((Path(__file__).parent / "topology/collected.json").read_text())
+COLLECTED = json.loads((Path(__file__).parents[1] / "windows/importing/collected.json").read_text())
 
 
 def vms(names, **settings):

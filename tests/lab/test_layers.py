@@ -8,9 +8,9 @@ from tests.support.imports import ROOT, import_graph
 # Lowest first. A module may import its own layer and those before it. Its longest prefix counts.
 LAYERS = (
     *("common", "process", "oci", "topologies", "incidents", "topology", "report", "net"),
-    *("deploy", "hosts", "winrm", "faults", "cache", "containers", "console_host"),
+    *("deploy", "hosts", "faults", "cache", "containers", "console_host"),
     *("verify.checker", "verify.simulation", "verify.recording", "verify.scenarios", "verify"),
-    *("windows.whatif", "windows", "bench.experiment", "bench", "commands"),
+    *("bench.experiment", "bench", "commands"),
 )
 
 

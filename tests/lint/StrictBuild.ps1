@@ -2,7 +2,7 @@
 # One process does it all, because the compiler is slow to start.
 $ErrorActionPreference = 'Stop'
 $base, $modules = $args
-$compiler = "$PSScriptRoot/../../cli/pwsh/base/Compile.ps1"
+$compiler = "$PSScriptRoot/../../windows/pwsh/base/Compile.ps1"
 $baseAssembly = "$base.out/Hvlab.dll"
 
 & $compiler -Strict -Source $base -Output $baseAssembly

@@ -15,13 +15,13 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from cli.errors import CliError
-from cli.pwsh.io import download
-from cli.pwsh.io.build import COMPILER_SETTINGS
-from cli.pwsh.io.cache import cache_folder, locked
-from cli.pwsh.io.install import CHANNEL, COMPLETE, OFFLINE, require_pwsh
+from lab.deploy.pwsh import download
+from lab.deploy.pwsh.cache import cache_folder, locked
+from lab.deploy.pwsh.install import CHANNEL, COMPLETE, OFFLINE, require_pwsh
 from protocol.io.packages import ROOT
 from tests.support.other_versions import run_with_retries
 from tests.support.source_files import GENERATED
+from windows.pwsh.io.build import COMPILER_SETTINGS
 
 VERSIONS = {"biome": "2.4.10", "shellcheck": "0.11.0"}
 CACHE = cache_folder(os.environ)
@@ -34,7 +34,7 @@ NULLABLE_OFF = re.compile(
     r"\s*#\s*(nullable\s+(disable|restore)|pragma\s+warning\s+disable\s*(nullable|.*CS8[67]\d\d|$))"
 )
 SHELL_SHEBANG = re.compile(rb"#!.*\b(ba|da|a)?sh\b")
-BASE, MODULES = Path("cli/pwsh/base"), Path("cli/pwsh/modules")
+BASE, MODULES = Path("windows/pwsh/base"), Path("windows/pwsh/modules")
 TIMEOUT_S = 600
 
 

@@ -25,7 +25,7 @@ ROOT = Path(__file__).parents[2]
 
 @functools.cache
 def sources():
-    folders = (ROOT / "coordinator", ROOT / "lab/verify/scenarios", ROOT / "lab/windows/whatif")
+    folders = (ROOT / "coordinator", ROOT / "lab/verify/scenarios", ROOT / "windows/whatif")
     return [path.read_text() for folder in folders for path in folder.rglob("*.py")]
 
 

@@ -55,7 +55,7 @@ def test_command_of_each_action_parses(action):
 
 
 def test_powershell_has_a_cmdlet_for_each_action_that_windows_has():
-    source = (Path(__file__).parents[2] / "cli/pwsh/base/Remedies.cs").read_text()
+    source = (Path(__file__).parents[2] / "windows/pwsh/base/Remedies.cs").read_text()
     only_in_hvlab = {Action.CREATE_LINUX_VM, Action.USE_RELAY, Action.USE_NETNS}
     expected = set(Action) - only_in_hvlab - {Action.CANCEL_STORAGE_MOVE}
     assert set(re.findall(r'\["([a-z-]+)"\] =', source)) == expected

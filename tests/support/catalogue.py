@@ -1,4 +1,4 @@
-"""Derives the manifests' exports and the docs' coverage tables from cli/pwsh/catalogue.
+"""Derives the manifests' exports and the docs' coverage tables from windows/pwsh/catalogue.
 
 `python -m tests.support.catalogue` rewrites them.
 """
@@ -35,7 +35,7 @@ def derived_files(ps):
     files = {}
     modules = {module: read_rows(ps, module) for module in MODULES}
     for module, rows in modules.items():
-        manifest = ROOT / f"cli/pwsh/modules/{module}/{module}.psd1"
+        manifest = ROOT / f"windows/pwsh/modules/{module}/{module}.psd1"
         files[manifest] = _with_exports(manifest.read_text(), of_kind(rows, "cmdlet"))
         page = ROOT / f"docs/reference/{module.lower()}.md"
         files[page] = _with_generated(page, _tables(rows))
@@ -58,7 +58,7 @@ def _with_exports(manifest, cmdlets):
         for alias in row["Spellings"][1:]
     ]
     text = re.split(r"    (?:# make docs|AliasesToExport)", manifest)[0]
-    text += "    # make docs derives these lists from cli/pwsh/catalogue.\n"
+    text += "    # make docs derives these lists from windows/pwsh/catalogue.\n"
     for kind, names in {"Aliases": aliases, "Cmdlets": [row["Name"] for row in cmdlets]}.items():
         quoted = ", ".join(f"'{name}'" for name in sorted(names))
         lines = textwrap.indent(textwrap.fill(quoted, 112, break_on_hyphens=False), " " * 8)

@@ -8,8 +8,8 @@ import os
 import shutil
 import subprocess
 
-from cli.pwsh.io.cache import cache_folder, locked
-from cli.pwsh.io.install import COMPLETE, TESTED_VERSIONS
+from lab.deploy.pwsh.cache import cache_folder, locked
+from lab.deploy.pwsh.install import COMPLETE, TESTED_VERSIONS
 from protocol.io.packages import ROOT
 from tests.support.pythons import NEWEST_PYTHON, install_conda_package, run_with_retries
 

@@ -9,9 +9,9 @@ from typing import Any
 
 import pytest
 
-from cli.pwsh.io.install import find_pwsh
-from cli.pwsh.io.launch import prepare
-from cli.pwsh.io.shell import Request
+from lab.deploy.pwsh.install import find_pwsh
+from windows.pwsh.io.launch import prepare
+from windows.pwsh.io.shell import Request
 
 needs_pwsh = pytest.mark.needs_package(
     "" if find_pwsh() else "PowerShell is not installed (make setup installs it)"

@@ -10,9 +10,9 @@ import shutil
 import subprocess
 import sys
 
-from cli.pwsh.io import download
-from cli.pwsh.io.cache import cache_folder, locked
-from cli.pwsh.io.install import CHANNEL, COMPLETE
+from lab.deploy.pwsh import download
+from lab.deploy.pwsh.cache import cache_folder, locked
+from lab.deploy.pwsh.install import CHANNEL, COMPLETE
 from protocol.io.packages import ROOT
 
 SUPPORTED = re.findall(r"Python :: (3\.\d+)", (ROOT / "pyproject.toml").read_text())

@@ -1,4 +1,4 @@
-"""Run Debian's tgtd, a third-party iSCSI target, in the foreground for tests and benchmarks."""
+"""Run Debian's tgtd, a third-party iSCSI target, in the foreground."""
 
 import os
 import shutil
@@ -15,7 +15,6 @@ from tests.support.polling import attempts
 TARGET = "iqn.2026-01.test:disks"
 TRIES = 20
 READY_S = 5.0
-POLL_INTERVAL_S = 0.005
 
 
 def find_executable(name: str) -> str:

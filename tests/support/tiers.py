@@ -39,7 +39,7 @@ COSTLY_FILES = {
     "tests/coordinator/txn/test_large_plans.py",
     "tests/lab/net/links/test_queues.py",
     "tests/lab/verify/recording/test_simulated.py",
-    "tests/lab/windows/whatif/test_whatif.py",
+    "tests/windows/whatif/test_whatif.py",
     "tests/lab/verify/simulation/test_cluster_isolation.py",
     "tests/lab/verify/test_invariant_ids.py",
     "tests/protocol/test_messages.py",

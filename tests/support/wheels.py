@@ -5,7 +5,7 @@ import shutil
 import subprocess
 import sys
 
-from cli.pwsh.io.cache import locked
+from lab.deploy.pwsh.cache import locked
 from protocol.io.packages import PACKAGES, ROOT
 
 TIMEOUT_S = 300

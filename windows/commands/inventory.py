@@ -14,8 +14,8 @@ from cli.session import Json, examples
 from lab.commands.labs import LabName, find_lab, print_json
 from lab.common.errors import LabError
 from lab.process.home import WINRM_HOST, WINRM_USER
-from lab.winrm.inventory import Connection, build_inventory
 from protocol.advice import advise
+from windows.winrm.inventory import Connection, build_inventory
 
 
 def inventory(

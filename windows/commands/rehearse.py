@@ -15,18 +15,18 @@ from cli.errors import Interrupted, UsageError, error_json
 from cli.io.event_loop import STOPPED
 from cli.io.runner import run
 from cli.session import Json, examples
-from lab.commands.inventory import check_groups
 from lab.commands.labs import PersonalityOption, home, print_json, progress_printer
 from lab.commands.verify.scenarios import check_folders
-from lab.commands.verify.script_arguments import CommandWithScriptArguments
 from lab.process.interrupts import cancel_on_signals
 from protocol.io.fork_server import use_fork_server
 from protocol.units import parse_seconds
+from windows.commands.inventory import check_groups
+from windows.commands.script_arguments import CommandWithScriptArguments
 
 if TYPE_CHECKING:
     from lab.topology.topology import Topology
-    from lab.windows.rehearsal.stubs import Stubs
-    from lab.windows.rehearsal.subject import Subject
+    from windows.rehearsal.stubs import Stubs
+    from windows.rehearsal.subject import Subject
 
 TOPOLOGY, TIMEOUT, HANG_AFTER = "sample", "5min", "65min"
 
@@ -184,20 +184,20 @@ def rehearse(
     """
     from lab.report.page import Machine
     from lab.verify.scenarios.results import EXIT_CODES
-    from lab.windows.rehearsal import labs, report, surroundings
-    from lab.windows.rehearsal.acceptances import Acceptances
-    from lab.windows.rehearsal.annotations import as_annotations
-    from lab.windows.rehearsal.findings import Code
-    from lab.windows.rehearsal.inspection import inspect
-    from lab.windows.rehearsal.own_node import find_node
-    from lab.windows.rehearsal.rehearsal import Rehearsal
-    from lab.windows.rehearsal.results import Results
-    from lab.windows.rehearsal.selection import Selection, Shard
-    from lab.windows.rehearsal.setup_file import load_setup_file, set_up
-    from lab.windows.rehearsal.stubs import load_stub_file
-    from lab.windows.rehearsal.subject import typed_path
-    from lab.windows.rehearsal.trial import Setup
     from protocol.windows.personalities import Personality
+    from windows.rehearsal import labs, report, surroundings
+    from windows.rehearsal.acceptances import Acceptances
+    from windows.rehearsal.annotations import as_annotations
+    from windows.rehearsal.findings import Code
+    from windows.rehearsal.inspection import inspect
+    from windows.rehearsal.own_node import find_node
+    from windows.rehearsal.rehearsal import Rehearsal
+    from windows.rehearsal.results import Results
+    from windows.rehearsal.selection import Selection, Shard
+    from windows.rehearsal.setup_file import load_setup_file, set_up
+    from windows.rehearsal.stubs import load_stub_file
+    from windows.rehearsal.subject import typed_path
+    from windows.rehearsal.trial import Setup
 
     if function and is_program:
         raise UsageError("--function calls a function of a script: leave out --command")
@@ -286,7 +286,7 @@ def rehearse(
         if junit is not None:
             junit.write_text(report.as_junit(results), encoding="utf-8")
         if html is not None:
-            from lab.windows.rehearsal.page import as_html
+            from windows.rehearsal.page import as_html
 
             command = shlex.join(["hvlab", *sys.argv[1:]])
             html.write_text(as_html(results, machine, command), encoding="utf-8")
@@ -303,8 +303,8 @@ def rehearse(
 
 
 def _subject(name: str, arguments: list[str], *, is_program: bool) -> "Subject":
-    from lab.windows.rehearsal.example import is_example, listing, load_example
-    from lab.windows.rehearsal.subject import load_program, load_script
+    from windows.rehearsal.example import is_example, listing, load_example
+    from windows.rehearsal.subject import load_program, load_script
 
     if is_program:
         return load_program(name, arguments)
@@ -324,8 +324,8 @@ def _topology(
     is_strict: bool | None,
 ) -> "Topology":
     from lab.topology.topology import builtin, find_topology
-    from lab.windows.rehearsal.node_names import with_node_names
-    from lab.windows.rehearsal.subject import typed_path
+    from windows.rehearsal.node_names import with_node_names
+    from windows.rehearsal.subject import typed_path
 
     if node_names is None:
         topology = find_topology(typed_path(name), personality=personality)
@@ -378,8 +378,8 @@ def _kept_writable(report: Path) -> Iterator[Path]:
 
 def _warn(subject: "Subject", stubs: "Stubs", *, is_offline: bool) -> None:
     """Say what the runs can do to the world, also with --json."""
-    from lab.windows.rehearsal.report import printable
-    from lab.windows.rehearsal.surroundings import describe_outside_commands
+    from windows.rehearsal.report import printable
+    from windows.rehearsal.surroundings import describe_outside_commands
 
     if commands := printable(", ".join(describe_outside_commands(subject, stubs))):
         effect = "will find no network" if is_offline else "may reach outside the lab, each time"

@@ -1,14 +1,16 @@
 """`hvlab shell`: run PowerShell as if on a node of the lab."""
 
 import json
+import os
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
 from cli.errors import UsageError
-from cli.pwsh.options import ShellOptions
+from cli.io.runner import LiveRunner
 from cli.session import ApiUrl, CommonOptions, Json, Lab, examples, get_runner
+from windows.pwsh.options import ShellOptions
 
 MODULES = Path(__file__).parent.parent / "pwsh/modules"
 
@@ -100,7 +102,32 @@ def shell(
     options = ShellOptions(
         command, file, words or (), node, accepted_gaps or (), only_check=check is not None
     )
-    get_runner(ctx).run_shell(CommonOptions(as_json, lab, api), options)
+    runner = get_runner(ctx)
+    assert isinstance(runner, LiveRunner)
+    raise typer.Exit(_run(runner, CommonOptions(as_json, lab, api), options))
+
+
+def _run(runner: LiveRunner, call: CommonOptions, options: ShellOptions) -> int:
+    """Check the script, or run PowerShell against the lab. Return the exit code."""
+    from windows.pwsh.io.command import check_script, run_shell  # deferred: for this command only
+
+    if options.only_check and options.file is not None:
+        return check_script(
+            options.file, as_json=call.as_json, out=runner.out, stderr=runner.stderr
+        )
+
+    url = runner.api_for(call)
+    return run_shell(
+        url,
+        runner.cluster,
+        options,
+        as_json=call.as_json,
+        timeout_s=runner.timeout_s,
+        find_folder=runner.find_folder,
+        out=runner.out,
+        stderr=runner.stderr,
+        is_looked_up=url not in (call.api, os.environ.get("HVLAB_API")),
+    )
 
 
 def add_to(app: typer.Typer) -> None:

@@ -60,11 +60,11 @@ def whatif(
     from lab.topology.topology import find_topology
     from lab.topology.unemulated import require_emulated
     from lab.verify.scenarios.results import EXIT_CODES
-    from lab.windows.whatif import report, summary
-    from lab.windows.whatif.answers import answer_cases, overall_verdict
-    from lab.windows.whatif.cases import cases_of
-    from lab.windows.whatif.findings import condition_findings
-    from lab.windows.whatif.page import render_html
+    from windows.whatif import report, summary
+    from windows.whatif.answers import answer_cases, overall_verdict
+    from windows.whatif.cases import cases_of
+    from windows.whatif.findings import condition_findings
+    from windows.whatif.page import render_html
 
     try:
         max_down_s = math.inf if max_down is None else parse_seconds(max_down)

@@ -11,19 +11,19 @@ from coordinator.vms.vm_checks import CORE_GROUPS
 from lab.common.errors import TopologyError
 from lab.topology.checks import RESERVED
 from lab.topology.condition import Unknown
-from lab.topology.importing import hosts
-from lab.topology.importing.collected import Cluster
-from lab.topology.importing.naming import Namespace, host_name, vm_name
-from lab.topology.importing.networks import convert_networks, direct_bus, storage_networks
-from lab.topology.importing.report import Report
-from lab.topology.importing.storage import Storage
-from lab.topology.importing.uplinks import add_uplinks, with_switch_networks
-from lab.topology.importing.vms import VmConverter
 from lab.topology.marked_yaml import ENTRIES_MAX, FILE_CHARS_MAX
 from lab.topology.parts import check_property
 from lab.topology.topology import Topology, find_problems, parse_topology
 from protocol.naming import escape_controls, name_key
 from protocol.windows.personalities import Feature, Personality
+from windows.importing import hosts
+from windows.importing.collected import Cluster
+from windows.importing.naming import Namespace, host_name, vm_name
+from windows.importing.networks import convert_networks, direct_bus, storage_networks
+from windows.importing.report import Report
+from windows.importing.storage import Storage
+from windows.importing.uplinks import add_uplinks, with_switch_networks
+from windows.importing.vms import VmConverter
 
 WITNESSES = {
     "Physical Disk": ("NodeAndDiskMajority", "disk"),

@@ -6,10 +6,6 @@ from typing import Any
 from lab.common.errors import TopologyError
 from lab.topology.checks import NODES_MAX
 from lab.topology.condition import Unknown
-from lab.topology.importing.collected import Cluster, Node, Switch
-from lab.topology.importing.naming import Namespace, host_name, label
-from lab.topology.importing.processors import processor_model
-from lab.topology.importing.report import Report
 from lab.topology.memory import usual_reserve_mb
 from protocol.names import PAGE_BYTES
 from protocol.naming import name_key
@@ -17,6 +13,10 @@ from protocol.processors import DEFAULT_PROCESSOR
 from protocol.units import exact_size
 from protocol.vm_settings.host import HOST_SETTINGS
 from protocol.windows.personalities import Personality
+from windows.importing.collected import Cluster, Node, Switch
+from windows.importing.naming import Namespace, host_name, label
+from windows.importing.processors import processor_model
+from windows.importing.report import Report
 
 SETTINGS = {
     "EnableEnhancedSessionMode": HOST_SETTINGS["enhanced_session_mode"],

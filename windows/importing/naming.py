@@ -5,8 +5,8 @@ import re
 import unicodedata
 from collections.abc import Callable, Iterable, Iterator, Sequence
 
-from lab.topology.importing.report import Report
 from protocol.naming import VM_NAME_CHARS_MAX, is_printable, is_vm_name, name_key
+from windows.importing.report import Report
 
 Cleaner = Callable[[str, int], str]
 """Returns a valid name that leaves room for so many more characters, or an empty string."""

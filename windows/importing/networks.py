@@ -8,13 +8,13 @@ from typing import Any, NamedTuple
 from lab.common.errors import TopologyError
 from lab.topology.checks import NETWORKS_MAX
 from lab.topology.condition import Unknown
-from lab.topology.importing.collected import Cluster, Network
-from lab.topology.importing.hosts import Nodes
-from lab.topology.importing.naming import Namespace, host_name, label
-from lab.topology.importing.report import Report
 from lab.topology.networks import METRIC_MAX, RESERVED_SUBNETS
 from lab.topology.wires import INTERFACE_CHARS_MAX
 from protocol.naming import name_key
+from windows.importing.collected import Cluster, Network
+from windows.importing.hosts import Nodes
+from windows.importing.naming import Namespace, host_name, label
+from windows.importing.report import Report
 
 SPARE_SUBNETS = IPv4Network("198.18.0.0/15")
 """Set aside for tests by RFC 2544, so a real cluster is unlikely to use them."""

@@ -5,9 +5,9 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from lab.topology.condition import Unknown
-from lab.topology.importing.collected import Settings, as_word
 from protocol.naming import escape_controls
 from protocol.vm_settings.setting import Kind, VmSetting, unemulated_changes
+from windows.importing.collected import Settings, as_word
 
 SUBJECTS_SHOWN = 5
 _TYPES = {Kind.FLAG: bool, Kind.NUMBER: int, Kind.MEMORY: int, Kind.TEXT: str, Kind.CHOICE: str}

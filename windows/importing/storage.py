@@ -4,14 +4,14 @@ from typing import Any
 
 from agent.storage.csvfs.layout import DISK_BLOCKS_MIN, plan_layout
 from lab.topology.condition import Unknown
-from lab.topology.importing.collected import Cluster, Disk
-from lab.topology.importing.naming import Namespace, host_name
-from lab.topology.importing.report import Report
 from lab.topology.san import LUN_BLOCK_BYTES, LUNS_MAX, STAND_IN_LUN
 from protocol.disks import VOLUME_CHARS_MAX
 from protocol.naming import name_key
 from protocol.units import MIB, exact_size
 from protocol.vm_files import VHD_BYTES_MAX
+from windows.importing.collected import Cluster, Disk
+from windows.importing.naming import Namespace, host_name
+from windows.importing.report import Report
 
 VOLUME_BYTES_MAX = 16000 << 30
 """A LUN is a sparse file, and one on ext4 must be smaller than 16 TiB."""

@@ -4,13 +4,13 @@ from collections import defaultdict
 from typing import Any
 
 from lab.topology.checks import NETWORKS_MAX
-from lab.topology.importing.collected import Cluster, Network, Switch
-from lab.topology.importing.hosts import Nodes, switch_name
-from lab.topology.importing.networks import Networks
-from lab.topology.importing.report import Report
 from lab.topology.uplinks import ADAPTERS_MAX
 from protocol.naming import name_key
 from protocol.vm_settings.switches import EXTERNAL
+from windows.importing.collected import Cluster, Network, Switch
+from windows.importing.hosts import Nodes, switch_name
+from windows.importing.networks import Networks
+from windows.importing.report import Report
 
 
 def with_switch_networks(cluster: Cluster, report: Report) -> Cluster:

@@ -11,11 +11,6 @@ import pydantic
 from coordinator.store.group_properties import GROUP, NONE, RESOURCE, unused_by_configuration
 from lab.topology import topology
 from lab.topology.condition import Unknown
-from lab.topology.importing.collected import Cluster, Settings, Vm, as_list
-from lab.topology.importing.hosts import Nodes
-from lab.topology.importing.naming import label
-from lab.topology.importing.report import Report
-from lab.topology.importing.storage import LOCAL, PLACES, Storage
 from lab.topology.isos import is_shared
 from lab.topology.memory import start_peaks
 from lab.topology.roles import OWNER_LISTS, ROLE_KEYS, check_settings
@@ -27,6 +22,11 @@ from protocol.vm_settings.drives import is_windows_path, iso_path_problem
 from protocol.vm_settings.setting import Kind
 from protocol.vm_settings.table import SETTINGS as TABLE
 from protocol.windows.personalities import Feature, Personality
+from windows.importing.collected import Cluster, Settings, Vm, as_list
+from windows.importing.hosts import Nodes
+from windows.importing.naming import label
+from windows.importing.report import Report
+from windows.importing.storage import LOCAL, PLACES, Storage
 
 SETTINGS = {
     "AutomaticCriticalErrorAction": TABLE["critical_error_action"],

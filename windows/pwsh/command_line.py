@@ -11,7 +11,7 @@ import shlex
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from cli.pwsh import cmd_syntax
+from windows.pwsh import cmd_syntax
 
 SHELL = "/bin/sh"
 NESTING_MAX = 10

@@ -3,10 +3,10 @@
 import re
 from pathlib import PurePath
 
-from lab.windows.rehearsal.findings import Code, Cure, Finding, IgnoredError
-from lab.windows.rehearsal.run import describe_place
 from protocol.client.calls import Call
 from protocol.windows.personalities import Feature, Personality
+from windows.rehearsal.findings import Code, Cure, Finding, IgnoredError
+from windows.rehearsal.run import describe_place
 
 ADVICE = {
     Cure.EMPTY_NODE: (

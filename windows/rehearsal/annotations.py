@@ -4,10 +4,10 @@ import os
 from collections.abc import Iterator
 from pathlib import PurePath
 
-from lab.windows.rehearsal.explanation import Explanation, explain
-from lab.windows.rehearsal.report import never_ran, printable
-from lab.windows.rehearsal.results import Results
-from lab.windows.rehearsal.run import Place
+from windows.rehearsal.explanation import Explanation, explain
+from windows.rehearsal.report import never_ran, printable
+from windows.rehearsal.results import Results
+from windows.rehearsal.run import Place
 
 MESSAGE_ESCAPES = str.maketrans({"%": "%25", "\n": "%0A"})
 PROPERTY_ESCAPES = MESSAGE_ESCAPES | str.maketrans({":": "%3A", ",": "%2C"})

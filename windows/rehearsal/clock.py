@@ -1,6 +1,6 @@
 """The file in which a lab's PowerShell processes share the script's clock.
 
-`cli/pwsh/base/Clock/` is the other side. Each field is a double, and only one side writes it.
+`windows/pwsh/base/Clock/` is the other side. Each field is a double, and only one side writes it.
 """
 
 import contextlib
@@ -12,8 +12,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Self
 
-from lab.windows.rehearsal.pacing import Blocked, Wait
 from protocol.client.io.journal import SCRIPT_CLOCK
+from windows.rehearsal.pacing import Blocked, Wait
 
 FIELD_BYTES = 8
 

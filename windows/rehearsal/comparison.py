@@ -3,19 +3,19 @@
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
-from lab.windows.rehearsal.failed_changes import was_made_good
-from lab.windows.rehearsal.faults.case import Case
-from lab.windows.rehearsal.faults.restarts import was_restarted
-from lab.windows.rehearsal.findings import Code, Cure, Harm
-from lab.windows.rehearsal.losses import count_items, find_exported
-from lab.windows.rehearsal.rotations import is_staged
-from lab.windows.rehearsal.run import ARRIVAL_EVENTS, NODE_STOPS, Place, Run, is_about
-from lab.windows.rehearsal.snapshot import Item
-from lab.windows.rehearsal.stops import find_stops, vm_of
-from lab.windows.rehearsal.writes import Effect, failback_nodes, has_effect, is_move, writes_of
 from protocol.client.calls import READING_VERBS, Call
 from protocol.event_ids import EventId
 from protocol.naming import resolve, same_name
+from windows.rehearsal.failed_changes import was_made_good
+from windows.rehearsal.faults.case import Case
+from windows.rehearsal.faults.restarts import was_restarted
+from windows.rehearsal.findings import Code, Cure, Harm
+from windows.rehearsal.losses import count_items, find_exported
+from windows.rehearsal.rotations import is_staged
+from windows.rehearsal.run import ARRIVAL_EVENTS, NODE_STOPS, Place, Run, is_about
+from windows.rehearsal.snapshot import Item
+from windows.rehearsal.stops import find_stops, vm_of
+from windows.rehearsal.writes import Effect, failback_nodes, has_effect, is_move, writes_of
 
 Goal = tuple[str, str]
 """The subject of a goal that was missed, and what holds instead."""

@@ -5,11 +5,11 @@ import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from lab.windows.rehearsal.failed_changes import UNBOUND, find_open_errors
-from lab.windows.rehearsal.faults.restarts import was_restarted
-from lab.windows.rehearsal.outline import Outline
-from lab.windows.rehearsal.run import Place, Run, describe_place
 from protocol.client.calls import Call
+from windows.rehearsal.failed_changes import UNBOUND, find_open_errors
+from windows.rehearsal.faults.restarts import was_restarted
+from windows.rehearsal.outline import Outline
+from windows.rehearsal.run import Place, Run, describe_place
 
 STUB_FILE = "stubs.ps1"
 SETUP_FILE = "setup.ps1"

@@ -4,10 +4,10 @@ import textwrap
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
-from lab.windows.rehearsal.acceptances import Acceptances, gap_name, option_to_accept
-from lab.windows.rehearsal.run import Request, Run, describe_place
-from lab.windows.rehearsal.stubs import Stub, Stubs, draft_stub_file
 from protocol.client.gaps import Gap
+from windows.rehearsal.acceptances import Acceptances, gap_name, option_to_accept
+from windows.rehearsal.run import Request, Run, describe_place
+from windows.rehearsal.stubs import Stub, Stubs, draft_stub_file
 
 LISTED_MAX = 20
 FILE_LINES = 3

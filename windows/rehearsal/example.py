@@ -3,7 +3,7 @@
 from dataclasses import replace
 from pathlib import Path
 
-from lab.windows.rehearsal.subject import Subject, load_script
+from windows.rehearsal.subject import Subject, load_script
 
 NAME = "example"
 FILE = Path(__file__).with_name("patch.ps1")

@@ -6,21 +6,21 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from cli.errors import CliError
-from lab.windows.rehearsal.acceptances import option_to_accept
-from lab.windows.rehearsal.advice import (
+from protocol.client.gaps import Gap
+from windows.rehearsal.acceptances import option_to_accept
+from windows.rehearsal.advice import (
     ADVICE,
     NEEDS_THE_FAULTS_ADVICE,
     advise,
     is_terminating,
     shared_edit,
 )
-from lab.windows.rehearsal.faults.case import Case
-from lab.windows.rehearsal.findings import Code, Cure, CureKey, Finding
-from lab.windows.rehearsal.results import Evidence, Results
-from lab.windows.rehearsal.run import Run, describe_place
-from lab.windows.rehearsal.subject import Subject, load_script
-from lab.windows.rehearsal.writes import Effect, has_effect, is_move
-from protocol.client.gaps import Gap
+from windows.rehearsal.faults.case import Case
+from windows.rehearsal.findings import Code, Cure, CureKey, Finding
+from windows.rehearsal.results import Evidence, Results
+from windows.rehearsal.run import Run, describe_place
+from windows.rehearsal.subject import Subject, load_script
+from windows.rehearsal.writes import Effect, has_effect, is_move
 
 SOURCE_CHARACTERS_MAX = 200
 CASES_NAMED_MAX = 4

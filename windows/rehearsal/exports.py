@@ -5,9 +5,9 @@ import re
 from collections.abc import Sequence
 from pathlib import Path, PureWindowsPath
 
-from lab.windows.rehearsal.snapshot import Item
 from protocol.client.calls import Call
 from protocol.io.export_folder import read_exported_name
+from windows.rehearsal.snapshot import Item
 
 
 def find_exports(drives: Path) -> list[Item]:

@@ -2,9 +2,9 @@
 
 from collections.abc import Collection
 
-from lab.windows.rehearsal.run import Place, Run, is_about
 from protocol.client.calls import READING_VERBS, Call
 from protocol.error_codes import ErrorCode
+from windows.rehearsal.run import Place, Run, is_about
 
 UNBOUND = "unbound"
 """The code that ScriptErrors.cs gives a changing call whose arguments Windows would not bind."""

@@ -4,8 +4,8 @@ import enum
 from dataclasses import dataclass
 from pathlib import PurePath
 
-from lab.windows.rehearsal.run import Place, describe_place
 from protocol.client.calls import Call
+from windows.rehearsal.run import Place, describe_place
 
 
 class Code(enum.StrEnum):

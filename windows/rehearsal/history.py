@@ -10,9 +10,9 @@ import os
 import time
 from pathlib import Path
 
-from lab.windows.rehearsal.outline import Command, Outline
-from lab.windows.rehearsal.run import Run
 from protocol.units import plural
+from windows.rehearsal.outline import Command, Outline
+from windows.rehearsal.run import Run
 
 EARLIER_NIGHTS = (1, 3)
 """The lengths of history that are tried. Every case repeats its history, so the shortest wins."""

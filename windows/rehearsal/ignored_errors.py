@@ -3,11 +3,11 @@
 from collections.abc import Iterator
 from math import inf
 
-from lab.windows.rehearsal.faults.case import Case
-from lab.windows.rehearsal.findings import IgnoredError
-from lab.windows.rehearsal.run import Place, Run
 from protocol.client.calls import Call
 from protocol.event_ids import EventId
+from windows.rehearsal.faults.case import Case
+from windows.rehearsal.findings import IgnoredError
+from windows.rehearsal.run import Place, Run
 
 OUTCOMES = {
     EventId.DRAIN_FAILED: EventId.DRAIN_COMPLETED,

@@ -7,13 +7,13 @@ from dataclasses import replace
 from typing import Any
 
 from cli.errors import UsageError
-from cli.pwsh.io.command import prepare_without_lab
-from cli.pwsh.io.shell import Request
 from lab.common.errors import LabError
-from lab.windows.rehearsal.outline import Command, Outline
-from lab.windows.rehearsal.stubs import Stub, Stubs
-from lab.windows.rehearsal.subject import Subject
-from lab.windows.rehearsal.user_files import UserFiles
+from windows.pwsh.io.command import prepare_without_lab
+from windows.pwsh.io.shell import Request
+from windows.rehearsal.outline import Command, Outline
+from windows.rehearsal.stubs import Stub, Stubs
+from windows.rehearsal.subject import Subject
+from windows.rehearsal.user_files import UserFiles
 
 
 def inspect(

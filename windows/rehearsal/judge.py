@@ -7,18 +7,18 @@ run. A run under a fault is also compared with the clean run, for what the scrip
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
-from lab.windows.rehearsal.comparison import Comparison, last_call_on, leftover
-from lab.windows.rehearsal.failed_changes import find_open_errors
-from lab.windows.rehearsal.faults.case import Case
-from lab.windows.rehearsal.faults.restarts import was_restarted
-from lab.windows.rehearsal.findings import Code, Cure, Finding, Harm, IgnoredError, Key
-from lab.windows.rehearsal.ignored_errors import find_ignored_error
-from lab.windows.rehearsal.losses import compare_losses, find_losses
-from lab.windows.rehearsal.outages import describe_recovery, find_outages
-from lab.windows.rehearsal.run import NODE_LOST_EVENTS, Hang, Place, Run
-from lab.windows.rehearsal.story import list_names
-from lab.windows.rehearsal.writes import Effect, has_effect
 from protocol.event_ids import EventId
+from windows.rehearsal.comparison import Comparison, last_call_on, leftover
+from windows.rehearsal.failed_changes import find_open_errors
+from windows.rehearsal.faults.case import Case
+from windows.rehearsal.faults.restarts import was_restarted
+from windows.rehearsal.findings import Code, Cure, Finding, Harm, IgnoredError, Key
+from windows.rehearsal.ignored_errors import find_ignored_error
+from windows.rehearsal.losses import compare_losses, find_losses
+from windows.rehearsal.outages import describe_recovery, find_outages
+from windows.rehearsal.run import NODE_LOST_EVENTS, Hang, Place, Run
+from windows.rehearsal.story import list_names
+from windows.rehearsal.writes import Effect, has_effect
 
 NAMED_MAX = 5
 """A consequence names this many differences, and counts the others."""

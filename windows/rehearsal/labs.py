@@ -14,8 +14,6 @@ from pathlib import Path
 
 from cli.io.client import Client
 from cli.io.event_loop import run
-from cli.pwsh.io.build import require_modules
-from cli.pwsh.io.launch import prepare
 from coordinator.vms.load import BYTES_PER_PROCESSOR_S
 from lab.common.errors import LabError
 from lab.deploy.capacity import check_heartbeat_load, find_overload, usable_processors
@@ -34,8 +32,10 @@ from lab.process.watchdog import use_watchdog
 from lab.topology.checks import check_machine
 from lab.topology.topology import Timing, Topology, Vm
 from lab.verify.scenarios.live.speed import faster_topology
-from lab.windows.rehearsal.template import Template
 from protocol.workload import MEMORY_WORKLOADS, SERVICE_BYTES_MIN, rate_bytes_per_s, uses_disk
+from windows.pwsh.io.build import require_modules
+from windows.pwsh.io.launch import prepare
+from windows.rehearsal.template import Template
 
 SPEED = 60
 """Divides timers such as the four minutes for which VMs wait for an isolated node."""

@@ -6,15 +6,15 @@ from dataclasses import replace
 from itertools import pairwise
 from math import inf
 
-from lab.windows.rehearsal.exports import deleted_export, deletion_of
-from lab.windows.rehearsal.findings import Code, Cure, Harm
-from lab.windows.rehearsal.rotations import find_lost_renewals
-from lab.windows.rehearsal.run import Place, Run, is_about
-from lab.windows.rehearsal.snapshot import Item
-from lab.windows.rehearsal.writes import Effect, has_effect, targets_of
 from protocol.client.calls import Call
 from protocol.event_ids import EventId
 from protocol.naming import same_name
+from windows.rehearsal.exports import deleted_export, deletion_of
+from windows.rehearsal.findings import Code, Cure, Harm
+from windows.rehearsal.rotations import find_lost_renewals
+from windows.rehearsal.run import Place, Run, is_about
+from windows.rehearsal.snapshot import Item
+from windows.rehearsal.writes import Effect, has_effect, targets_of
 
 EXPORT_FAILURES = (EventId.TRANSFER_FAILED, EventId.CHECKPOINT_JOB_FAILED)
 

@@ -13,17 +13,17 @@ from lab.deploy.cluster import Cluster
 from lab.faults.script_names import GENERATED, has_random_name
 from lab.process.home import LabRecord, locked, read_record
 from lab.process.procfs import is_running, stat
-from lab.windows.rehearsal.exports import find_exports, with_windows_paths
-from lab.windows.rehearsal.outline import Reached
-from lab.windows.rehearsal.pacing import SPINNING_STEP_S, Activity, Blocked, activity_of, is_at_rest
-from lab.windows.rehearsal.run import Place, Request
-from lab.windows.rehearsal.snapshot import COLLECTIONS, Lists, Row, Snapshot, build_snapshot
-from lab.windows.rehearsal.stubs import Stub
 from protocol.api.nodes import Node
 from protocol.api.vms import Vm
 from protocol.client.calls import READING_VERBS, Call, merge_entries
 from protocol.client.gaps import Gap
 from protocol.client.io.journal import JournalReader
+from windows.rehearsal.exports import find_exports, with_windows_paths
+from windows.rehearsal.outline import Reached
+from windows.rehearsal.pacing import SPINNING_STEP_S, Activity, Blocked, activity_of, is_at_rest
+from windows.rehearsal.run import Place, Request
+from windows.rehearsal.snapshot import COLLECTIONS, Lists, Row, Snapshot, build_snapshot
+from windows.rehearsal.stubs import Stub
 
 POLL_INTERVAL_S = 0.15
 ABSENT = (404, 409)

@@ -3,15 +3,15 @@
 from collections.abc import Collection, Iterator
 from math import ceil, inf
 
-from lab.windows.rehearsal.findings import Code, Cure, Harm
-from lab.windows.rehearsal.run import NODE_LOST_EVENTS, NODE_STOPS, Run, is_about
-from lab.windows.rehearsal.snapshot import Row
-from lab.windows.rehearsal.stops import Manner, Stop, find_stops
-from lab.windows.rehearsal.story import list_names
-from lab.windows.rehearsal.writes import Effect, has_effect, targets_of
 from protocol.client.calls import Call
 from protocol.event_ids import EventId
 from protocol.naming import same_name
+from windows.rehearsal.findings import Code, Cure, Harm
+from windows.rehearsal.run import NODE_LOST_EVENTS, NODE_STOPS, Run, is_about
+from windows.rehearsal.snapshot import Row
+from windows.rehearsal.stops import Manner, Stop, find_stops
+from windows.rehearsal.story import list_names
+from windows.rehearsal.writes import Effect, has_effect, targets_of
 
 
 def find_outages(

@@ -3,7 +3,7 @@
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
-from lab.windows.rehearsal.run import Place, describe_place
+from windows.rehearsal.run import Place, describe_place
 
 Reached = tuple[str, Place]
 """A command's name, and the statement that has run it."""

@@ -10,8 +10,8 @@ from lab.common.polling import Poll
 from lab.process.home import LabRecord
 from lab.process.procfs import is_running
 from lab.topology.topology import Topology
-from lab.windows.rehearsal.script_process import ScriptProcess
 from protocol.naming import same_name
+from windows.rehearsal.script_process import ScriptProcess
 
 POLL_INTERVAL_S = 0.02
 EXIT_KILLED = 137

@@ -4,9 +4,9 @@ import enum
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
-from lab.windows.rehearsal.run import Place
 from protocol.api.nodes import Node
 from protocol.api.vms import Vm
+from windows.rehearsal.run import Place
 
 QUIET_S = 0.3
 """How long nothing must happen before a cluster is at rest: one change may lead to the next."""

@@ -7,12 +7,12 @@ from dataclasses import dataclass
 from lab.report.page import Machine, Page, Section, Summary, Table, Tone, render_page
 from lab.report.time_line import render_lanes
 from lab.verify.scenarios.expectations import Verdict
-from lab.windows.rehearsal.explanation import Explanation, explain, source_lines
-from lab.windows.rehearsal.report import healthy_run, never_ran, next_step, not_tried, printable
-from lab.windows.rehearsal.results import CaseResult, Results
-from lab.windows.rehearsal.run import Place, Run
-from lab.windows.rehearsal.time_line import build_lanes
 from protocol.units import plural
+from windows.rehearsal.explanation import Explanation, explain, source_lines
+from windows.rehearsal.report import healthy_run, never_ran, next_step, not_tried, printable
+from windows.rehearsal.results import CaseResult, Results
+from windows.rehearsal.run import Place, Run
+from windows.rehearsal.time_line import build_lanes
 
 CONTEXT_LINES = 6
 """How much of the script is shown on each side of a finding. The clean run shows all of it."""

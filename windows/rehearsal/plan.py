@@ -3,9 +3,9 @@
 import itertools
 from dataclasses import replace
 
-from lab.windows.rehearsal.faults.case import Case, cases_at_calls
-from lab.windows.rehearsal.faults.kinds import KINDS
-from lab.windows.rehearsal.run import Run
+from windows.rehearsal.faults.case import Case, cases_at_calls
+from windows.rehearsal.faults.kinds import KINDS
+from windows.rehearsal.run import Run
 
 
 def rank(case: Case) -> int:

@@ -8,34 +8,34 @@ from dataclasses import replace
 from cli.errors import Inconclusive
 from lab.common.errors import LabError
 from lab.process.home import Home
-from lab.windows.rehearsal.acceptances import CASE, option_to_accept
-from lab.windows.rehearsal.diagnosis import Diagnosis, diagnose, diagnose_open_error
-from lab.windows.rehearsal.encounters import (
+from protocol.client.calls import Call
+from protocol.client.gaps import Gap
+from protocol.io.clock import WallClockWatch
+from protocol.units import plural
+from windows.rehearsal.acceptances import CASE, option_to_accept
+from windows.rehearsal.diagnosis import Diagnosis, diagnose, diagnose_open_error
+from windows.rehearsal.encounters import (
     Encounters,
     describe_caught_errors,
     describe_file_changes,
 )
-from lab.windows.rehearsal.faults.case import Case
-from lab.windows.rehearsal.faults.injector import Unfit
-from lab.windows.rehearsal.findings import Code, Cure, Finding, Key
-from lab.windows.rehearsal.history import (
+from windows.rehearsal.faults.case import Case
+from windows.rehearsal.faults.injector import Unfit
+from windows.rehearsal.findings import Code, Cure, Finding, Key
+from windows.rehearsal.history import (
     EARLIER_NIGHTS,
     deleted_kinds,
     describe_history,
     find_idle_deletions,
 )
-from lab.windows.rehearsal.inspection import find_missing
-from lab.windows.rehearsal.judge import find_disturbance, find_unanswered_prompt, judge, judge_clean
-from lab.windows.rehearsal.repeats import Repeats
-from lab.windows.rehearsal.results import CaseResult, Evidence, Results
-from lab.windows.rehearsal.run import Place, Run, describe_place
-from lab.windows.rehearsal.selection import Agenda, Selection
-from lab.windows.rehearsal.story import tell
-from lab.windows.rehearsal.trial import OutOfTime, Setup, run_trial
-from protocol.client.calls import Call
-from protocol.client.gaps import Gap
-from protocol.io.clock import WallClockWatch
-from protocol.units import plural
+from windows.rehearsal.inspection import find_missing
+from windows.rehearsal.judge import find_disturbance, find_unanswered_prompt, judge, judge_clean
+from windows.rehearsal.repeats import Repeats
+from windows.rehearsal.results import CaseResult, Evidence, Results
+from windows.rehearsal.run import Place, Run, describe_place
+from windows.rehearsal.selection import Agenda, Selection
+from windows.rehearsal.story import tell
+from windows.rehearsal.trial import OutOfTime, Setup, run_trial
 
 TRIES = 3
 """How many labs a run may use up if they are disturbed, or its fault misses."""

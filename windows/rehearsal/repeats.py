@@ -4,7 +4,7 @@ import asyncio
 import contextlib
 from collections.abc import Iterator, Set
 
-from lab.windows.rehearsal.findings import Key
+from windows.rehearsal.findings import Key
 
 
 class Repeats:

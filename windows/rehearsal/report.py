@@ -10,14 +10,14 @@ from typing import Any
 import junitparser
 
 from lab.verify.scenarios.expectations import Verdict
-from lab.windows.rehearsal.explanation import Explanation, advice_for, explain
-from lab.windows.rehearsal.faults.case import Case
-from lab.windows.rehearsal.findings import Finding
-from lab.windows.rehearsal.results import CLEAN, CaseResult, Results
-from lab.windows.rehearsal.run import describe_place
-from lab.windows.rehearsal.story import tell
-from lab.windows.rehearsal.subject import outside_commands
 from protocol.units import plural
+from windows.rehearsal.explanation import Explanation, advice_for, explain
+from windows.rehearsal.faults.case import Case
+from windows.rehearsal.findings import Finding
+from windows.rehearsal.results import CLEAN, CaseResult, Results
+from windows.rehearsal.run import describe_place
+from windows.rehearsal.story import tell
+from windows.rehearsal.subject import outside_commands
 
 OUTPUT_LINES = 15
 STEPS_MAX = 20

@@ -6,17 +6,17 @@ from dataclasses import dataclass, field
 
 from lab.verify.scenarios.expectations import Verdict
 from lab.verify.scenarios.results import worst_verdict
-from lab.windows.rehearsal.acceptances import Acceptances
-from lab.windows.rehearsal.diagnosis import Diagnosis, merge_options
-from lab.windows.rehearsal.faults.case import Case, NotTried
-from lab.windows.rehearsal.findings import Code, Finding, Key
-from lab.windows.rehearsal.history import describe_history
-from lab.windows.rehearsal.outline import Command, Outline, Reached
-from lab.windows.rehearsal.plan import rank
-from lab.windows.rehearsal.run import Run
-from lab.windows.rehearsal.stubs import Stubs
-from lab.windows.rehearsal.subject import Subject
 from protocol.windows.personalities import Personality
+from windows.rehearsal.acceptances import Acceptances
+from windows.rehearsal.diagnosis import Diagnosis, merge_options
+from windows.rehearsal.faults.case import Case, NotTried
+from windows.rehearsal.findings import Code, Finding, Key
+from windows.rehearsal.history import describe_history
+from windows.rehearsal.outline import Command, Outline, Reached
+from windows.rehearsal.plan import rank
+from windows.rehearsal.run import Run
+from windows.rehearsal.stubs import Stubs
+from windows.rehearsal.subject import Subject
 
 CLEAN = "clean"
 """The name of the clean run, where a case has its name."""

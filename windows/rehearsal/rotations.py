@@ -8,12 +8,12 @@ import re
 from collections.abc import Collection, Iterator
 from pathlib import PureWindowsPath
 
-from lab.windows.rehearsal.exports import deleted_export
-from lab.windows.rehearsal.findings import Code, Cure, Harm
-from lab.windows.rehearsal.run import Run, is_about
-from lab.windows.rehearsal.snapshot import Item
-from lab.windows.rehearsal.writes import Effect, has_effect, writes_of
 from protocol.client.calls import Call
+from windows.rehearsal.exports import deleted_export
+from windows.rehearsal.findings import Code, Cure, Harm
+from windows.rehearsal.run import Run, is_about
+from windows.rehearsal.snapshot import Item
+from windows.rehearsal.writes import Effect, has_effect, writes_of
 
 
 def find_lost_renewals(run: Run, exported: Collection[str]) -> Iterator[Harm]:

@@ -5,13 +5,13 @@ from dataclasses import dataclass, field, replace
 from pathlib import PurePath
 from typing import Literal
 
-from lab.windows.rehearsal.snapshot import Item, Row, Snapshot
-from lab.windows.rehearsal.stubs import Stub
-from lab.windows.rehearsal.writes import Effect, has_effect, is_move
 from protocol.client.calls import READING_VERBS, Call
 from protocol.client.gaps import Gap
 from protocol.event_ids import EventId
 from protocol.naming import same_name
+from windows.rehearsal.snapshot import Item, Row, Snapshot
+from windows.rehearsal.stubs import Stub
+from windows.rehearsal.writes import Effect, has_effect, is_move
 
 NODE_LOST_EVENTS = (EventId.NODE_REMOVED, EventId.NODE_ISOLATED)
 ARRIVAL_EVENTS = (EventId.MIGRATION_COMMITTED, EventId.GROUP_ONLINE)

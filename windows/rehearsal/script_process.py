@@ -11,18 +11,18 @@ import tempfile
 from collections.abc import AsyncIterator, Sequence
 from pathlib import Path
 
-from cli.pwsh.io.launch import prepare
-from cli.pwsh.io.shell import Request
 from lab.common.errors import LabError
 from lab.deploy.winrm import read_password
 from lab.process.home import WINRM_HOST, WINRM_USER, Home, LabRecord
 from lab.process.procfs import stat
 from lab.process.spawn import kill
-from lab.windows.rehearsal.plays import LOG_NAME
-from lab.windows.rehearsal.subject import Subject
-from lab.windows.rehearsal.user_files import ROOT_VARIABLE, PrivateCopy
-from lab.winrm.inventory import Connection, build_inventory
 from protocol.client.io.journal import JournalReader
+from windows.pwsh.io.launch import prepare
+from windows.pwsh.io.shell import Request
+from windows.rehearsal.plays import LOG_NAME
+from windows.rehearsal.subject import Subject
+from windows.rehearsal.user_files import ROOT_VARIABLE, PrivateCopy
+from windows.winrm.inventory import Connection, build_inventory
 
 OUTPUT_BYTES_MAX = 16 * 1024
 PIPE_BYTES = 64 * 1024

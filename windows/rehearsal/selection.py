@@ -6,12 +6,12 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from cli.errors import UsageError
-from lab.windows.rehearsal.faults.case import Case, NotTried, file_name
-from lab.windows.rehearsal.faults.kinds import KINDS
-from lab.windows.rehearsal.plan import plan_nights
-from lab.windows.rehearsal.results import CLEAN
-from lab.windows.rehearsal.run import Run
 from protocol.units import plural
+from windows.rehearsal.faults.case import Case, NotTried, file_name
+from windows.rehearsal.faults.kinds import KINDS
+from windows.rehearsal.plan import plan_nights
+from windows.rehearsal.results import CLEAN
+from windows.rehearsal.run import Run
 
 
 @dataclass(frozen=True, slots=True)

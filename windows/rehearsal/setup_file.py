@@ -9,14 +9,14 @@ from cli.errors import Inconclusive, UsageError
 from cli.io.event_loop import run
 from lab.process.home import Home
 from lab.process.interrupts import cancel_on_signals
-from lab.windows.rehearsal.judge import find_disturbance
-from lab.windows.rehearsal.labs import kill_scripts, private_homes, shortened, start_cluster
-from lab.windows.rehearsal.report import printable
-from lab.windows.rehearsal.run import Run, describe_place
-from lab.windows.rehearsal.subject import Subject, load_script
-from lab.windows.rehearsal.template import Template
-from lab.windows.rehearsal.trial import Setup, run_on
-from lab.windows.rehearsal.user_files import PrivateCopy
+from windows.rehearsal.judge import find_disturbance
+from windows.rehearsal.labs import kill_scripts, private_homes, shortened, start_cluster
+from windows.rehearsal.report import printable
+from windows.rehearsal.run import Run, describe_place
+from windows.rehearsal.subject import Subject, load_script
+from windows.rehearsal.template import Template
+from windows.rehearsal.trial import Setup, run_on
+from windows.rehearsal.user_files import PrivateCopy
 
 ERROR_MARK = "hvlab: set-up error: "
 WRAPPER = f"""

@@ -5,12 +5,12 @@ import math
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
-from lab.windows.rehearsal.run import Run
-from lab.windows.rehearsal.snapshot import Row
-from lab.windows.rehearsal.writes import Effect, Write, writes_of
 from protocol.client.calls import Call
 from protocol.event_ids import EventId
 from protocol.naming import same_name
+from windows.rehearsal.run import Run
+from windows.rehearsal.snapshot import Row
+from windows.rehearsal.writes import Effect, Write, writes_of
 
 
 class Manner(enum.StrEnum):

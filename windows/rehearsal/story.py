@@ -4,15 +4,15 @@ import itertools
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from lab.windows.rehearsal.exports import deleted_export
-from lab.windows.rehearsal.faults.restarts import was_restarted
-from lab.windows.rehearsal.run import ARRIVAL_EVENTS, Run, is_about
-from lab.windows.rehearsal.stops import vm_of
-from lab.windows.rehearsal.writes import Effect, Write, has_effect, writes_of
 from protocol.client.calls import Call
 from protocol.event_ids import EventId
 from protocol.naming import resolve
 from protocol.units import plural
+from windows.rehearsal.exports import deleted_export
+from windows.rehearsal.faults.restarts import was_restarted
+from windows.rehearsal.run import ARRIVAL_EVENTS, Run, is_about
+from windows.rehearsal.stops import vm_of
+from windows.rehearsal.writes import Effect, Write, has_effect, writes_of
 
 NAMED_MAX = 3
 """A step names this many nodes or VMs. More are counted."""

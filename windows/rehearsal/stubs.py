@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Literal
 
 from cli.errors import UsageError
-from lab.windows.rehearsal.subject import Subject, load_script
+from windows.rehearsal.subject import Subject, load_script
 
 NAME = re.compile(r"\w[\w.-]*")
 """What can be written into PowerShell code, and be a folder's name, as it is."""

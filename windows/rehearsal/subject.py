@@ -11,8 +11,8 @@ from pathlib import Path
 
 from cli.errors import UsageError
 from cli.io.session import FILE_BYTES_MAX
-from cli.pwsh.io.script_file import read_script
 from protocol.io.text_file import read_text_file
+from windows.pwsh.io.script_file import read_script
 
 OUTSIDE_COMMANDS = re.compile(
     r"""(?<![\w$-])(

@@ -6,14 +6,14 @@ import tempfile
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from cli.pwsh.io.cache import cache_folder
 from lab.common.errors import LabError
+from lab.deploy.pwsh.cache import cache_folder
 from lab.process.home import Home
-from lab.windows.rehearsal import mounts, user_files
-from lab.windows.rehearsal.labs import HOMES
-from lab.windows.rehearsal.stubs import Stub, Stubs
-from lab.windows.rehearsal.subject import Subject, outside_commands
 from protocol.io.private_network import CLONE_NEWNET, REMEDY, enter_namespaces
+from windows.rehearsal import mounts, user_files
+from windows.rehearsal.labs import HOMES
+from windows.rehearsal.stubs import Stub, Stubs
+from windows.rehearsal.subject import Subject, outside_commands
 
 OFFLINE_VARIABLE = "HVLAB_OFFLINE"
 OFFLINE_NOTE = (

@@ -22,9 +22,9 @@ from lab.deploy.kept_vms import resume_vms, stop_vms
 from lab.deploy.supervisor import kill_node, stop_lab
 from lab.faults import witness_folders
 from lab.topology.topology import Timing, Topology
-from lab.windows.rehearsal.observer import POLL_INTERVAL_S, ClusterObserver
-from lab.windows.rehearsal.run import Run
-from lab.windows.rehearsal.snapshot import Snapshot
+from windows.rehearsal.observer import POLL_INTERVAL_S, ClusterObserver
+from windows.rehearsal.run import Run
+from windows.rehearsal.snapshot import Snapshot
 
 LIVE = ("Running", "Paused")
 DELAY, THRESHOLD = "SameSubnetDelay", "SameSubnetThreshold"

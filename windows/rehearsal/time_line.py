@@ -4,9 +4,9 @@ import itertools
 from collections.abc import Iterator, Mapping
 
 from lab.report.time_line import AMBER, BLUE, GREEN, GREY, RED, Bar, Lane
-from lab.windows.rehearsal.run import Run
 from protocol.client.calls import Call
 from protocol.event_ids import EventId
+from windows.rehearsal.run import Run
 
 MEMBERSHIP_EVENTS = (EventId.NODE_JOINED, EventId.NODE_REMOVED, EventId.NODE_LEFT)
 VM_RUNNING_EVENTS = (EventId.GROUP_ONLINE, EventId.MIGRATION_COMMITTED, EventId.VM_RESUMED)

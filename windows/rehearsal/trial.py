@@ -15,22 +15,22 @@ from lab.faults.breakpoints import Hit
 from lab.process.home import Home
 from lab.process.procfs import send_signal, stat
 from lab.topology.topology import Topology
-from lab.windows.rehearsal.clock import Field, Reading, shared_clock
-from lab.windows.rehearsal.faults.case import Case
-from lab.windows.rehearsal.faults.injector import Injector
-from lab.windows.rehearsal.history import INTERVAL_S, backdate
-from lab.windows.rehearsal.labs import new_cluster, shortened
-from lab.windows.rehearsal.observer import POLL_INTERVAL_S, ClusterObserver, ScriptObserver
-from lab.windows.rehearsal.own_node import EXIT_KILLED, dying_with_node
-from lab.windows.rehearsal.pacing import BLOCKED_AFTER_S, Blocked
-from lab.windows.rehearsal.plays import read_tasks
-from lab.windows.rehearsal.run import Hang, Place, Run
-from lab.windows.rehearsal.script_process import OUTPUT_BYTES_MAX, ScriptProcess, running_script
-from lab.windows.rehearsal.subject import Subject
-from lab.windows.rehearsal.template import Template
-from lab.windows.rehearsal.user_files import PrivateCopy, UserFiles
-from lab.windows.rehearsal.writes import Effect, has_effect
 from protocol.api.attempts import Attempt
+from windows.rehearsal.clock import Field, Reading, shared_clock
+from windows.rehearsal.faults.case import Case
+from windows.rehearsal.faults.injector import Injector
+from windows.rehearsal.history import INTERVAL_S, backdate
+from windows.rehearsal.labs import new_cluster, shortened
+from windows.rehearsal.observer import POLL_INTERVAL_S, ClusterObserver, ScriptObserver
+from windows.rehearsal.own_node import EXIT_KILLED, dying_with_node
+from windows.rehearsal.pacing import BLOCKED_AFTER_S, Blocked
+from windows.rehearsal.plays import read_tasks
+from windows.rehearsal.run import Hang, Place, Run
+from windows.rehearsal.script_process import OUTPUT_BYTES_MAX, ScriptProcess, running_script
+from windows.rehearsal.subject import Subject
+from windows.rehearsal.template import Template
+from windows.rehearsal.user_files import PrivateCopy, UserFiles
+from windows.rehearsal.writes import Effect, has_effect
 
 CRAWL_SCRIPT_S = 600.0
 """How long a slow migration takes for a script that sleeps meanwhile."""

@@ -15,8 +15,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TypeVar
 
-from lab.windows.rehearsal import mounts
-from lab.windows.rehearsal.run import FileChange
+from windows.rehearsal import mounts
+from windows.rehearsal.run import FileChange
 
 T = TypeVar("T")
 

@@ -25,12 +25,12 @@ from lab.verify.scenarios.results import worst_verdict
 from lab.verify.scenarios.script import parse
 from lab.verify.scenarios.simulated.runner import SimScenarioRunner
 from lab.verify.scenarios.simulated.settling import SETTLED_WITHIN_S
-from lab.windows.whatif import memory, unknowns, wiring
-from lab.windows.whatif.cases import Case, Kind
-from lab.windows.whatif.findings import SettledCluster
-from lab.windows.whatif.remedies import Finding, Level
-from lab.windows.whatif.votes import Choice, Votes
 from protocol.names import VmName
+from windows.whatif import memory, unknowns, wiring
+from windows.whatif.cases import Case, Kind
+from windows.whatif.findings import SettledCluster
+from windows.whatif.remedies import Finding, Level
+from windows.whatif.votes import Choice, Votes
 
 CLUSTER = "the cluster"
 FAULT_AT_S = 2

@@ -23,16 +23,16 @@ from lab.verify.scenarios.lab_state import Placement
 from lab.verify.scenarios.simulated import settling
 from lab.verify.simulation.cluster import SimCluster
 from lab.verify.simulation.topology.model import name_list
-from lab.windows.whatif import memory, remedies, wiring
-from lab.windows.whatif.cases import Case, Kind
-from lab.windows.whatif.remedies import Finding, Level, Remedy
-from lab.windows.whatif.switches import switch_findings
-from lab.windows.whatif.votes import Votes
 from protocol.error_codes import ErrorCode
 from protocol.names import NodeName, VmName
 from protocol.naming import name_key
 from protocol.units import MIB, format_duration
 from protocol.vm_settings.adapter_list import switches_of
+from windows.whatif import memory, remedies, wiring
+from windows.whatif.cases import Case, Kind
+from windows.whatif.remedies import Finding, Level, Remedy
+from windows.whatif.switches import switch_findings
+from windows.whatif.votes import Votes
 
 PLAIN_CAUSES: dict[placement_rules.Check, str] = {
     placement_rules.has_memory: "No node that may run it has {size} free.",

@@ -9,14 +9,14 @@ from lab.topology.memory import usable_bytes
 from lab.topology.topology import Topology
 from lab.verify.scenarios.expectations import Verdict
 from lab.verify.scenarios.results import worst_verdict
-from lab.windows.whatif import report, summary
-from lab.windows.whatif.answers import Answer, overall_verdict
-from lab.windows.whatif.cases import Scope
-from lab.windows.whatif.memory import gib
-from lab.windows.whatif.unknowns import describe
 from protocol.units import plural
 from protocol.version import VERSION
 from protocol.windows.personalities import Personality
+from windows.whatif import report, summary
+from windows.whatif.answers import Answer, overall_verdict
+from windows.whatif.cases import Scope
+from windows.whatif.memory import gib
+from windows.whatif.unknowns import describe
 
 VERDICTS = {Tone.GOOD: "Passes", Tone.WARN: "Warning", Tone.BAD: "Fails", Tone.UNKNOWN: "Unknown"}
 

@@ -7,13 +7,13 @@ from dataclasses import dataclass, field
 from lab.report.page import Table
 from lab.topology.topology import Topology
 from lab.verify.simulation.topology.model import left_out, name_list
-from lab.windows.whatif import summary
-from lab.windows.whatif.answers import Answer
-from lab.windows.whatif.cases import SAMPLES, Case, Scope, all_cases, cases_of
-from lab.windows.whatif.findings import condition_findings
-from lab.windows.whatif.remedies import Finding, Level, Remedy
-from lab.windows.whatif.unknowns import describe
 from protocol.units import plural
+from windows.whatif import summary
+from windows.whatif.answers import Answer
+from windows.whatif.cases import SAMPLES, Case, Scope, all_cases, cases_of
+from windows.whatif.findings import condition_findings
+from windows.whatif.remedies import Finding, Level, Remedy
+from windows.whatif.unknowns import describe
 
 TIMES = (
     "A VM is down from its last step to the start of its new copy. That includes detecting the "

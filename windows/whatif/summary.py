@@ -5,10 +5,10 @@ from collections.abc import Iterator, Sequence
 from lab.topology.topology import Topology
 from lab.verify.scenarios.expectations import Verdict
 from lab.verify.simulation.topology.model import name_list
-from lab.windows.whatif.answers import Answer, overall_verdict
-from lab.windows.whatif.cases import Kind, Scope, all_cases
-from lab.windows.whatif.remedies import Level
 from protocol.units import plural
+from windows.whatif.answers import Answer, overall_verdict
+from windows.whatif.cases import Kind, Scope, all_cases
+from windows.whatif.remedies import Level
 
 PARTS = (Kind.NODE, Kind.LINK, Kind.NETWORK, Kind.WITNESS)
 SINGLE_ONLY = "To judge only single failures, add --skip maintenance --skip site."

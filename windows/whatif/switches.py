@@ -7,11 +7,11 @@ from lab.topology.topology import Topology
 from lab.topology.uplinks import uplinks_of
 from lab.verify.scenarios.lab_state import Placement
 from lab.verify.simulation.topology.model import name_list
-from lab.windows.whatif import wiring
-from lab.windows.whatif.cases import Case
-from lab.windows.whatif.remedies import Finding, Level
 from protocol.naming import name_key
 from protocol.vm_settings.switches import EXTERNAL
+from windows.whatif import wiring
+from windows.whatif.cases import Case
+from windows.whatif.remedies import Finding, Level
 
 
 def switch_findings(

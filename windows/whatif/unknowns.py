@@ -10,9 +10,9 @@ from typing import assert_never
 from lab.topology.condition import Difference, Unknown
 from lab.topology.topology import Topology
 from lab.verify.simulation.topology.model import name_list
-from lab.windows.whatif.cases import Case, Kind
-from lab.windows.whatif.remedies import Finding, Level, Remedy
 from protocol.naming import escape_controls
+from windows.whatif.cases import Case, Kind
+from windows.whatif.remedies import Finding, Level, Remedy
 
 _THEN = "Then remove the entry from the topology's not_carried_over."
 CHECKS = {

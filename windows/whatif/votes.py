@@ -9,10 +9,10 @@ from coordinator.quorum.majority import has_quorum
 from coordinator.txn.state import CoreState
 from lab.topology.topology import Topology
 from lab.verify.simulation.topology.model import name_list
-from lab.windows.whatif import remedies, wiring
-from lab.windows.whatif.cases import Case
-from lab.windows.whatif.remedies import Remedy
 from protocol.names import NodeName, QuorumMode, VoteConfig
+from windows.whatif import remedies, wiring
+from windows.whatif.cases import Case
+from windows.whatif.remedies import Remedy
 
 TIE_BREAKER = "LowerQuorumPriorityNodeID"
 

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from lab.topology.san import witness_lun
 from lab.topology.topology import Topology
 from lab.topology.uplinks import Uplink
-from lab.windows.whatif.cases import Case, Kind
+from windows.whatif.cases import Case, Kind
 
 
 def working_networks(topology: Topology, case: Case, node: str) -> set[str]:

@@ -6,13 +6,13 @@ import os
 import sys
 from pathlib import Path
 
-from lab.winrm.io.reaper import start_reaper
 from protocol.io.os_errors import in_words
+from windows.winrm.io.reaper import start_reaper
 
 
 def parse_args() -> argparse.Namespace:
     parser = argparse.ArgumentParser(
-        prog="python -m lab.winrm",
+        prog="python -m windows.winrm",
         description="Serve WinRM for one node of a running lab, on loopback.",
     )
     parser.add_argument("--lab-dir", required=True, type=Path, help="the lab's folder")
@@ -29,10 +29,10 @@ def main() -> int:
     start_reaper(*(() if args.ready_fd is None else (args.ready_fd,)))
     # Imported after the fork, which keeps the reaper small.
     from lab.common.errors import LabError
-    from lab.winrm.io.program import run
+    from windows.winrm.io.program import run
 
     logging.basicConfig(format="%(asctime)s %(levelname)s %(message)s")
-    logging.getLogger("lab.winrm").setLevel(logging.INFO)
+    logging.getLogger("windows.winrm").setLevel(logging.INFO)
     try:
         run(args.lab_dir, args.node, args.port, args.pwsh, args.ready_fd)
     except (LabError, OSError) as error:

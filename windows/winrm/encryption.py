@@ -3,7 +3,7 @@
 import re
 from collections.abc import Sequence
 
-from lab.winrm.faults import malformed
+from windows.winrm.faults import malformed
 
 PROTOCOL = "application/HTTP-SPNEGO-session-encrypted"
 CONTENT_TYPE = f'multipart/encrypted;protocol="{PROTOCOL}";boundary="Encrypted Boundary"'

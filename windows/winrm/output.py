@@ -3,7 +3,7 @@
 from collections import deque
 from dataclasses import dataclass
 
-from lab.winrm.faults import WsmanFault
+from windows.winrm.faults import WsmanFault
 
 CHUNK_OVERHEAD_BYTES = 100
 """At least the size of the tags around a chunk in a response."""

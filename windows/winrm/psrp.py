@@ -11,7 +11,7 @@ import struct
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from lab.winrm.faults import malformed
+from windows.winrm.faults import malformed
 
 POOL = ""
 """The command id of the runspace pool itself."""

@@ -4,9 +4,9 @@ import base64
 import re
 from xml.sax.saxutils import escape, quoteattr
 
-from lab.winrm.faults import WsmanFault
-from lab.winrm.output import Batch
-from lab.winrm.requests import CONFIG, ENVELOPE_BYTES_MAX, NAMESPACES, SHELL, Create
+from windows.winrm.faults import WsmanFault
+from windows.winrm.output import Batch
+from windows.winrm.requests import CONFIG, ENVELOPE_BYTES_MAX, NAMESPACES, SHELL, Create
 
 FAULT_ACTION = "http://schemas.dmtf.org/wbem/wsman/1/wsman/fault"
 ANONYMOUS = f"{NAMESPACES['a']}/role/anonymous"

@@ -93,7 +93,7 @@ class TlsListener:
                 first = await self._first_byte(connection)
                 if first == HANDSHAKE_RECORD:
                     await self._handshake(connection, peer)
-                elif first == ALERT_RECORD:  # from cli/pwsh/base/Tls.cs
+                elif first == ALERT_RECORD:  # from windows/pwsh/base/Tls.cs
                     self._on_failure(peer, NOT_TRUSTED)
                 elif first:  # a health check or port scan sends nothing, and is not reported
                     self._on_failure(peer, PLAIN_HTTP)

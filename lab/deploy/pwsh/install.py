@@ -1,4 +1,4 @@
-"""Finds pwsh, or installs conda-forge's. `python -m cli.pwsh.io.install [PREFIX]` prints it."""
+"""Finds pwsh, or installs conda-forge's. `python -m lab.deploy.pwsh.install [PREFIX]` prints it."""
 
 import os
 import re
@@ -8,8 +8,8 @@ import sys
 from collections.abc import Mapping
 from pathlib import Path
 
-from cli.pwsh.io.cache import cache_folder, locked
-from cli.pwsh.io.download import LOGIN_VARIABLE
+from lab.deploy.pwsh.cache import cache_folder, locked
+from lab.deploy.pwsh.download import LOGIN_VARIABLE
 from protocol.client.errors import CliError
 from protocol.io.os_errors import in_words
 

@@ -10,9 +10,9 @@ from pathlib import Path
 
 from agent.memory.io.dirty_tracker import probe_kernel
 from cli.io.runner import run
-from cli.pwsh.io.install import find_pwsh
 from lab.containers.temporary_lab import has_etcd_and_powershell
 from lab.deploy.etcd import installed_executable
+from lab.deploy.pwsh.install import find_pwsh
 from lab.net.fabric.layout import COMPOSE
 from lab.verify.chaos.episodes import EPISODE_S, generate_schedule
 from lab.verify.chaos.live_actions import Need

@@ -1,4 +1,4 @@
-"""Reads a lab's call log. `cli/pwsh/base/Calls/` writes it."""
+"""Reads a lab's call log. `windows/pwsh/base/Calls/` writes it."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""Reads what a lab's PowerShell processes report. `cli/pwsh/base/Journal/` writes it."""
+"""Reads what a lab's PowerShell processes report. `windows/pwsh/base/Journal/` writes it."""
 
 import contextlib
 import json

@@ -21,8 +21,8 @@ WITH_HELP = (
     "san",
 )
 WITHOUT_HELP = (
-    "cli.pwsh.io.build",
-    "cli.pwsh.io.install",
+    "windows.pwsh.io.build",
+    "lab.deploy.pwsh.install",
     "lab.command_reference",
     "lab.containers.console_service",
     "lab.containers.edited_topology",

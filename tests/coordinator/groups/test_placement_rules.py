@@ -18,8 +18,6 @@ from coordinator.vms.create_request import CreateVm
 from coordinator.vms.group_operations import MoveGroup
 from coordinator.vms.lifecycle import StartVm, StopVm
 from lab.topology.topology import parse_topology
-from lab.windows.whatif.answers import answer_cases
-from lab.windows.whatif.cases import cases_of
 from protocol.error_codes import ErrorCode
 from protocol.names import Verify
 from tests.coordinator.builders import spec
@@ -28,6 +26,8 @@ from tests.coordinator.groups.flawed_clusters import FLAW_CODES, REQUESTS, START
 from tests.coordinator.operating import accepted, refusal
 from tests.coordinator.plan_harness import SQL, PlanHarness
 from tests.support.coordinator.groups_placement import group
+from windows.whatif.answers import answer_cases
+from windows.whatif.cases import cases_of
 
 SEEDS = range(60)
 

@@ -193,7 +193,7 @@ def test_every_command_without_arguments_takes_a_labs_name_for_the_option(root):
 
 
 def test_every_cmdlet_is_recognised_in_any_case(root):
-    rows = "\n".join(path.read_text() for path in (ROOT / "cli/pwsh/catalogue").glob("*/*.txt"))
+    rows = "\n".join(path.read_text() for path in (ROOT / "windows/pwsh/catalogue").glob("*/*.txt"))
     cmdlets = set(re.findall(r"^cmdlet (\w+-\w+) ", rows, re.MULTILINE))
     assert len(cmdlets) > 200
 

@@ -11,7 +11,7 @@ from cli.app import build
 from lab.commands.program import COMMAND_MODULES, program, program_to_run
 
 SAYS_WHAT_IS_LOADED = """
-import sys, lab.__main__, cli.pwsh.io.command
+import sys, lab.__main__, windows.pwsh.io.command
 {statement}
 print(*sys.modules)
 """

@@ -34,8 +34,8 @@ def needed_modules(module):
 @pytest.mark.parametrize(
     ("stage", "module"),
     [
-        ("powershell", "cli.pwsh.io.install"),
-        ("modules", "cli.pwsh.io.build"),
+        ("powershell", "lab.deploy.pwsh.install"),
+        ("modules", "windows.pwsh.io.build"),
         ("linux", "linux_image.io.cache"),
     ],
 )

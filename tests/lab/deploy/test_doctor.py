@@ -7,11 +7,12 @@ import sys
 
 import pytest
 
-from lab.deploy.doctor import check_etcd, check_powershell, check_vhdx, check_wsl
+from lab.deploy.doctor import check_etcd, check_vhdx
 from lab.deploy.etcd import find_executable
 from tests.support.forked_commands import run_hvlab
 from tests.support.needs import needs_program, skip_without_user_namespaces
 from tests.support.pwsh import needs_pwsh
+from windows.doctor import check_powershell, check_wsl
 
 pytestmark = pytest.mark.live
 

@@ -21,7 +21,7 @@ observed:
   lab/net/relay/test_network.py:
     test_slowed_nic_keeps_priorities_and_shrinks_minimums_that_do_not_fit: networks.*.classes.*. priority minimum
     test_senders_share_a_fast_receiver_by_the_weights_of_their_classes: networks.*.classes.*. weight
-  live/commands/test_import.py:
+  windows/importing/live/test_import.py:
     test_condition_holds_in_a_strict_lab_and_survives_collection_and_import: >-
       condition. down paused witness_failed failed_links vms.*.disks.*. local
   live/membership/test_cluster_creation.py:
@@ -36,7 +36,7 @@ observed:
     test_one_client_and_one_writing_guest_last_through_all_documented_steps: hosts.*. addresses runs
   live/storage/test_direct_bus.py:
     test_disks_outlast_the_cut_of_a_network_but_not_that_of_their_path: san. bus
-  live/remoting/test_winrm.py:
+  windows/live/remoting/test_winrm.py:
     test_pywinrm_lists_nodes_and_migrates_a_vm: . winrm
     test_endpoint_obeys_the_remote_management_setting: nodes.*. remote_management
   live/processes/test_agent_memory.py:
@@ -59,13 +59,13 @@ observed:
     test_migrations_under_load_lose_nothing: vms.*. append
   live/linux/test_linux_processors.py:
     test_two_processors_run_after_migration_and_import: vms.*. processor_count
-  live/powershell/test_pwsh_host.py:
+  windows/live/powershell/test_pwsh_host.py:
     test_vm_lives_on_a_further_drive_and_is_exported_to_a_share: nodes.*. drives
-  live/powershell/test_silent_differences.py:
+  windows/live/powershell/test_silent_differences.py:
     test_move_gives_each_disk_the_path_that_is_named: vms.*. configuration_folder
-  live/powershell/test_hyperv_local_storage.py:
+  windows/live/powershell/test_hyperv_local_storage.py:
     test_move_back_waits_until_the_earlier_files_are_gone: vms.*. configuration_in_parent
-  live/failoverclusters/test_operations.py:
+  windows/live/failoverclusters/test_operations.py:
     test_log_has_the_format_of_windows_and_follows_the_level: properties. ClusterLogLevel
   lab/topology/test_effects.py:
     test_networks_and_sites: >-
@@ -111,11 +111,11 @@ observed:
     test_period_of_a_group_overrides_the_default: properties. ResiliencyDefaultPeriod vms.*.group. ResiliencyPeriod
     test_at_most_a_quarter_of_the_nodes_is_quarantined: properties. QuarantineThreshold
     test_third_dropout_quarantines_the_node_and_migrates_its_vm: properties. QuarantineDuration
-  lab/windows/whatif/test_networks.py:
+  windows/whatif/test_networks.py:
     test_either_node_may_win_a_disk_witness_that_needs_no_network: san. bus
     test_adapter_takes_all_networks_that_it_carries_unless_it_is_in_a_team: nodes.*.uplinks.*. adapters networks
     test_node_with_a_private_switch_that_was_not_chosen_is_a_warning: nodes.*. switch_types
-  lab/windows/whatif/test_imported_clusters.py:
+  windows/whatif/test_imported_clusters.py:
     test_answer_is_right_or_inconclusive_with_its_reason: not_carried_over.*. subjects message unknown vms
   lab/net/vmswitch/test_vlans.py:
     test_untagged_frame_passes_in_both_directions_or_in_neither: >-

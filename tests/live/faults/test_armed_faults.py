@@ -16,8 +16,8 @@ from lab.faults.armed import armed
 from lab.faults.triggers import Trigger, on_trigger
 from lab.process.home import Home
 from protocol.event_ids import EventId
-from tests.live.winrm_clients import POWER_COMMANDS, assert_shadowed, pywinrm, winrm_lab
 from tests.support.pwsh import needs_pwsh
+from tests.windows.live.winrm_clients import POWER_COMMANDS, assert_shadowed, pywinrm, winrm_lab
 
 pytestmark = needs_pwsh
 

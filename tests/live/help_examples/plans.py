@@ -56,7 +56,7 @@ hvlab() (
 
 SHARED_FILES = {
     "patch.ps1": "docs/examples/rehearse/patch.ps1",
-    "cluster.json": "tests/lab/topology/collected.json",
+    "cluster.json": "tests/windows/importing/collected.json",
     "my-script": "tests/scenarios/a-migration-moves-the-guest-and-nothing-else/script",
 }
 """Files of the examples that the repository has elsewhere."""

@@ -18,17 +18,17 @@ from lab.commands.program import program_to_run
 from lab.start import main
 
 SLOW_MODULES = (
-    "cli.pwsh.io.command",
+    "windows.pwsh.io.command",
     "lab.verify.scenarios.judged.live_runs",
     "lab.commands.demo.runner",
     "lab.deploy.form_cluster",
     "lab.deploy.doctor",
     "lab.faults.live",
-    "lab.windows.rehearsal.rehearsal",
-    "lab.windows.rehearsal.report",
+    "windows.rehearsal.rehearsal",
+    "windows.rehearsal.report",
     "lab.commands.resume",
     "lab.verify.scenarios.execution",
-    "lab.windows.whatif.answers",
+    "windows.whatif.answers",
     "lab.bench.runner",
     "tests.rigs.sim.seeds",
 )

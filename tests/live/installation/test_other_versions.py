@@ -14,17 +14,17 @@ from types import SimpleNamespace
 
 import pytest
 
-from cli.pwsh.io.build import MODULES
-from cli.pwsh.io.cache import cache_folder
+from lab.deploy.pwsh.cache import cache_folder
 from protocol.io.packages import ROOT
 from protocol.naming import file_key
-from tests.live.winrm_clients import invoke, runspace_pool
 from tests.support import other_versions
 from tests.support.needs import needs_program
 from tests.support.other_versions import OLDEST_POWERSHELL
 from tests.support.pythons import NEWEST_PYTHON
 from tests.support.unprivileged import NOBODY
 from tests.support.wheels import TIMEOUT_S, run
+from tests.windows.live.winrm_clients import invoke, runspace_pool
+from windows.pwsh.io.build import MODULES
 
 pytestmark = pytest.mark.skipif(
     not other_versions.are_installed(),
@@ -43,7 +43,7 @@ print(hashlib.sha256(file_key(characters).encode(errors="ignore")).hexdigest())
 """
 TRY_A_CMDLET = """
 import os
-from cli.pwsh.io.trial import try_cmdlet
+from windows.pwsh.io.trial import try_cmdlet
 os.dup2(1, 2)
 try_cmdlet(os.environ)
 """
@@ -190,7 +190,7 @@ def test_installed_module_hides_no_cmdlet_over_psrp(node1):
     reason="Go's WinRM client is not installed (Debian package golang-github-masterzen-winrm-dev)",
 )
 def test_go_client_logs_in_with_ntlm_and_only_with_the_password(node1, tmp_path):
-    source, client = Path(__file__).parents[1] / "winrm_client.go", tmp_path / "client"
+    source, client = Path(__file__).parents[2] / "windows/live/winrm_client.go", tmp_path / "client"
     # The cache keeps Go's standard library, which takes half a minute to compile.
     cache = cache_folder(os.environ) / "go-build"
     settings = {"GO111MODULE": "off", "GOPATH": str(DEBIAN_GOPATH), "GOCACHE": str(cache)}

@@ -266,7 +266,7 @@ async def test_killed_test_run_leaves_no_process_even_if_its_server_has_died(tmp
 async def test_killed_rehearsal_leaves_no_process(tmp_path):
     script = tmp_path / "hang.ps1"
     script.write_text("sh -c 'setsid sleep 900 & touch $HVLAB_HOME/running; sleep 900'")
-    topology = ROOT / "tests/lab/windows/rehearsal/live/lab.yaml"
+    topology = ROOT / "tests/windows/rehearsal/live/lab.yaml"
     argv = [sys.executable, "-m", "lab", "rehearse", script, "--topology", topology]
 
     await assert_kill_leaves_no_process(argv, tmp_path)

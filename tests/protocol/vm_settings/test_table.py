@@ -37,15 +37,15 @@ def test_default_is_within_the_limits_and_the_longest_value_fits_a_message(setti
 
 
 def test_powershell_has_a_property_for_every_setting():
-    objects = (ROOT / "cli/pwsh/modules/Hyper-V/Objects").glob("*.cs")
+    objects = (ROOT / "windows/pwsh/modules/Hyper-V/Objects").glob("*.cs")
     source = "".join(path.read_text() for path in objects)
     properties = "\n".join(re.findall(r"public .* => .*", source))
     read = set(re.findall(r'(?:Row|Own)\.\w+\("(\w+)"\)', properties))
     read |= set(re.findall(r'new\("[\w -]+", "(\w+_service)"', source))  # Get-VMIntegrationService
     read |= {f"com{n}_{key}" for key in re.findall(r'"com{Number}_(\w+)"', source) for n in (1, 2)}
-    catalogue = (ROOT / "cli/pwsh/catalogue/Hyper-V/objects.txt").read_text()
+    catalogue = (ROOT / "windows/pwsh/catalogue/Hyper-V/objects.txt").read_text()
     read |= set(re.findall(r" setting=(\w+)", catalogue))
-    layout = (ROOT / "cli/pwsh/base/Files/VMLayout.cs").read_text()
+    layout = (ROOT / "windows/pwsh/base/Files/VMLayout.cs").read_text()
     read |= set(re.findall(r'"(configuration_\w+)"', layout))  # ConfigurationLocation
 
     assert {setting.key for setting in SETTINGS.values()} - read == set()

@@ -1,4 +1,4 @@
-"""Shared set-up for tests of gaps in `tests/cli/pwsh/io`."""
+"""Shared set-up for tests of gaps in `tests/windows/pwsh/io`."""
 
 
 def describe_lab(api, *, strict):

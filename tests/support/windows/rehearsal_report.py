@@ -1,15 +1,15 @@
-"""Shared set-up for tests of `lab/windows/rehearsal/report.py`."""
+"""Shared set-up for tests of `windows/rehearsal/report.py`."""
 
 from dataclasses import replace
 
 from lab.report.page import Machine
-from lab.windows.rehearsal.faults.calls import CallFails
-from lab.windows.rehearsal.findings import Code, Cure, Finding, IgnoredError
-from lab.windows.rehearsal.results import CaseResult, Evidence, Results
-from lab.windows.rehearsal.run import Place
-from lab.windows.rehearsal.subject import Subject
 from protocol.windows.personalities import Personality
-from tests.lab.windows.rehearsal.runs import DRAIN, DRAINED, PATCHED, SCRIPT
+from tests.windows.rehearsal.runs import DRAIN, DRAINED, PATCHED, SCRIPT
+from windows.rehearsal.faults.calls import CallFails
+from windows.rehearsal.findings import Code, Cure, Finding, IgnoredError
+from windows.rehearsal.results import CaseResult, Evidence, Results
+from windows.rehearsal.run import Place
+from windows.rehearsal.subject import Subject
 
 MACHINE = Machine("a machine", (0, 0, 0))
 WINDOWS = Personality("2012r2")

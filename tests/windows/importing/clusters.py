@@ -1,7 +1,7 @@
 """Builds collected files in the form of hvlab 0.2.0, to which a test adds what it needs."""
 
-from lab.topology.importing.cluster import import_cluster
-from lab.topology.importing.collected import Cluster
+from windows.importing.cluster import import_cluster
+from windows.importing.collected import Cluster
 
 GIB = 1 << 30
 

@@ -5,10 +5,10 @@ import re
 import pytest
 
 from lab.common.errors import TopologyError
-from lab.topology.importing.cluster import import_cluster
-from lab.topology.importing.collected import Cluster, Vm
 from lab.topology.marked_yaml import FILE_CHARS_MAX
-from tests.lab.topology.clusters import collected, disk, vm
+from tests.windows.importing.clusters import collected, disk, vm
+from windows.importing.cluster import import_cluster
+from windows.importing.collected import Cluster, Vm
 
 MANY_DISKS = [disk(Volume="data")] * 60
 

@@ -6,9 +6,9 @@ from random import Random
 
 import pytest
 
-from lab.topology.importing.cluster import import_cluster
-from lab.topology.importing.collected import Cluster, Record, collector_script
-from tests.lab.topology.clusters import GIB, collected, disk, network, node, vm
+from tests.windows.importing.clusters import GIB, collected, disk, network, node, vm
+from windows.importing.cluster import import_cluster
+from windows.importing.collected import Cluster, Record, collector_script
 
 pytestmark = pytest.mark.slow
 

@@ -6,11 +6,11 @@ from coordinator.properties import PROPERTIES
 from coordinator.store.group_properties import GROUP, RESOURCE, Number
 from lab.topology.constants import LOOPBACK
 from lab.topology.fabric_support import SIMULATION
-from lab.topology.importing import hosts, vms
-from lab.topology.importing.collected import ENUMS
 from lab.topology.unemulated import require_emulated
 from protocol.vm_settings.setting import Kind
-from tests.lab.topology.clusters import imported, network, node, vm
+from tests.windows.importing.clusters import imported, network, node, vm
+from windows.importing import hosts, vms
+from windows.importing.collected import ENUMS
 
 
 def settings_of(table):

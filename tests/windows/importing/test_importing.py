@@ -7,14 +7,14 @@ import pytest
 
 from agent.storage.csvfs.layout import plan_layout
 from lab.common.errors import TopologyError
-from lab.topology.importing.cluster import import_cluster
-from lab.topology.importing.collected import ENUMS, FILE_BYTES_MAX, load_collected
-from lab.topology.importing.processors import processor_model
-from lab.topology.importing.storage import lun_bytes
 from lab.topology.topology import load_topology
 from lab.topology.unemulated import require_emulated
 from protocol.units import MIB
 from tests.live.cli import Cli
+from windows.importing.cluster import import_cluster
+from windows.importing.collected import ENUMS, FILE_BYTES_MAX, load_collected
+from windows.importing.processors import processor_model
+from windows.importing.storage import lun_bytes
 
 SAMPLE = Path(__file__).with_name("collected.json")
 SQL = "sql01.contoso.com"

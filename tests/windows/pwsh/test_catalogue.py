@@ -8,9 +8,9 @@ from protocol.vm_settings.adapter_list import ADAPTER_SETTINGS
 from protocol.vm_settings.host import HOST_SETTINGS
 from protocol.vm_settings.switches import SWITCH_SETTINGS
 from protocol.vm_settings.table import SETTINGS
-from tests.live.recordings import RECORDINGS
 from tests.support.catalogue import MODULES, NO_LAB, ROOT, derived_files, of_kind, read_rows
 from tests.support.pwsh import PowerShell, needs_pwsh
+from tests.windows.live.recordings import RECORDINGS
 
 pytestmark = [needs_pwsh, pytest.mark.live]
 
@@ -35,7 +35,7 @@ def test_manifests_and_coverage_tables_are_current(ps):
 
 @pytest.mark.parametrize("release", RECORDINGS)
 def test_property_whose_source_is_a_recording_agrees_with_it(ps, release):
-    """tests/live/powershell/test_recordings.py compares these values with a lab."""
+    """tests/windows/live/powershell/test_recordings.py compares these values with a lab."""
     agreeing = {
         name
         for recorded in RECORDINGS[release].values()
@@ -58,7 +58,9 @@ def test_property_whose_source_is_a_recording_agrees_with_it(ps, release):
 
 @pytest.mark.parametrize("module", MODULES)
 def test_rows_have_only_documented_options(ps, module):
-    documented = re.findall(r"`([a-z-]+)=?`", (ROOT / "cli/pwsh/catalogue/README.md").read_text())
+    documented = re.findall(
+        r"`([a-z-]+)=?`", (ROOT / "windows/pwsh/catalogue/README.md").read_text()
+    )
     rows = [row for row in read_rows(ps, module) if row["Kind"] in ("cmdlet", "group", "type")]
 
     used = {option.removeprefix("no-") for row in descendants(rows) for option in row["Options"]}
@@ -68,7 +70,7 @@ def test_rows_have_only_documented_options(ps, module):
 
 @pytest.mark.parametrize("module", MODULES)
 def test_every_parameter_that_is_said_to_work_reaches_the_body(ps, module):
-    sources = (ROOT / "cli/pwsh/modules" / module).rglob("*.cs")
+    sources = (ROOT / "windows/pwsh/modules" / module).rglob("*.cs")
     read_by_name = {
         name for path in sources for name in re.findall(r'Given\("(\w+)"\)', path.read_text())
     }

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cli.pwsh.command_line import (
+from windows.pwsh.command_line import (
     SHELL,
     Finished,
     RunPowerShell,

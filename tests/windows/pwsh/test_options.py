@@ -2,7 +2,7 @@
 
 import pytest
 
-from cli.pwsh.options import NodeUnreachable, UnknownNode, default_node, named_node
+from windows.pwsh.options import NodeUnreachable, UnknownNode, default_node, named_node
 
 CLUSTERS = [
     {"name": "C1", "nodes": [{"name": "node1"}, {"name": "node2"}]},

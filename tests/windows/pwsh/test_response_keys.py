@@ -17,7 +17,7 @@ from protocol.windows.personalities import Feature
 from tests.coordinator.store.instant_store import InstantStore
 from tests.support.coordinator.api_registry import Nobody
 
-SOURCES = Path(__file__).parents[3] / "cli/pwsh"
+SOURCES = Path(__file__).parents[3] / "windows/pwsh"
 
 READ = re.compile(
     r'(?<!Catalogue)\.(?:Str|Long|Double|Bool|Rows|Strings|Flags<\w+>)\("([^"]*)"\)'

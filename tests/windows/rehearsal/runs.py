@@ -1,8 +1,8 @@
 """Builds the records of runs on a cluster of three nodes, with vm1 on node2."""
 
-from lab.windows.rehearsal.run import Run
-from lab.windows.rehearsal.snapshot import NodeState, Snapshot, VmState
 from protocol.client.calls import Call
+from windows.rehearsal.run import Run
+from windows.rehearsal.snapshot import NodeState, Snapshot, VmState
 
 SCRIPT = "/scripts/patch.ps1"
 UP, DOWN = NodeState(boot="first"), NodeState(is_up=False)

@@ -12,10 +12,10 @@ from pathlib import Path
 import yaml
 from pydantic import TypeAdapter
 
-from lab.windows.rehearsal.judge import judge
-from lab.windows.rehearsal.plan import plan_cases
-from lab.windows.rehearsal.run import Run
 from protocol.io.packages import ROOT
+from windows.rehearsal.judge import judge
+from windows.rehearsal.plan import plan_cases
+from windows.rehearsal.run import Run
 
 FOLDER = Path(__file__).with_name("recorded")
 PAIRS = yaml.safe_load((FOLDER.parent / "live/pairs.yaml").read_text())

@@ -5,13 +5,13 @@ import shlex
 import pytest
 
 from cli.errors import UsageError
-from lab.windows.rehearsal.acceptances import Acceptances
-from lab.windows.rehearsal.encounters import Encounters
-from lab.windows.rehearsal.findings import Code
-from lab.windows.rehearsal.report import as_json
-from lab.windows.rehearsal.stubs import Stubs
 from protocol.client.gaps import Gap
-from tests.support.lab.rehearsal_report import OUTAGE, UNMET, results_of
+from tests.support.windows.rehearsal_report import OUTAGE, UNMET, results_of
+from windows.rehearsal.acceptances import Acceptances
+from windows.rehearsal.encounters import Encounters
+from windows.rehearsal.findings import Code
+from windows.rehearsal.report import as_json
+from windows.rehearsal.stubs import Stubs
 
 
 def pasted(options):

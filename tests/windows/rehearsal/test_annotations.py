@@ -4,14 +4,14 @@ from pathlib import PurePath
 
 import pytest
 
-from lab.windows.rehearsal.acceptances import Acceptances
-from lab.windows.rehearsal.annotations import as_annotations
-from lab.windows.rehearsal.findings import Code, Finding
-from lab.windows.rehearsal.outline import Command, Outline
-from lab.windows.rehearsal.results import CaseResult
-from lab.windows.rehearsal.run import Place
-from tests.lab.windows.rehearsal.runs import SCRIPT
-from tests.support.lab.rehearsal_report import CASE, IGNORED, OUTAGE, results_of, results_with
+from tests.support.windows.rehearsal_report import CASE, IGNORED, OUTAGE, results_of, results_with
+from tests.windows.rehearsal.runs import SCRIPT
+from windows.rehearsal.acceptances import Acceptances
+from windows.rehearsal.annotations import as_annotations
+from windows.rehearsal.findings import Code, Finding
+from windows.rehearsal.outline import Command, Outline
+from windows.rehearsal.results import CaseResult
+from windows.rehearsal.run import Place
 
 REPOSITORY = PurePath(SCRIPT).parent
 

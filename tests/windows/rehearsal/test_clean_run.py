@@ -4,11 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from lab.windows.rehearsal.exports import find_exports
-from lab.windows.rehearsal.findings import Cure
-from lab.windows.rehearsal.judge import judge_clean
-from lab.windows.rehearsal.snapshot import Item
-from tests.lab.windows.rehearsal.runs import (
+from tests.windows.rehearsal.runs import (
     DOWN,
     DRAIN,
     DRAINED,
@@ -20,6 +16,10 @@ from tests.lab.windows.rehearsal.runs import (
     event,
     run,
 )
+from windows.rehearsal.exports import find_exports
+from windows.rehearsal.findings import Cure
+from windows.rehearsal.judge import judge_clean
+from windows.rehearsal.snapshot import Item
 
 SAVED = [event(2.4, 1204, "node2", "vm1"), event(2.5, 9034, "node2", "vm1")]
 STOP = call(2, "Stop-VM", "POST /vms/VM1/shut-down", took_s=0.1)

@@ -4,13 +4,13 @@ from dataclasses import replace
 
 import pytest
 
-from lab.windows.rehearsal.diagnosis import diagnose, diagnose_open_error, merge_options
-from lab.windows.rehearsal.judge import judge_clean
-from lab.windows.rehearsal.outline import Outline
-from lab.windows.rehearsal.report import as_text
-from lab.windows.rehearsal.run import Place
-from tests.lab.windows.rehearsal.runs import DRAIN, DRAINED, SCRIPT, call, run
-from tests.support.lab.rehearsal_report import results_of
+from tests.support.windows.rehearsal_report import results_of
+from tests.windows.rehearsal.runs import DRAIN, DRAINED, SCRIPT, call, run
+from windows.rehearsal.diagnosis import diagnose, diagnose_open_error, merge_options
+from windows.rehearsal.judge import judge_clean
+from windows.rehearsal.outline import Outline
+from windows.rehearsal.report import as_text
+from windows.rehearsal.run import Place
 
 
 def failed(line, cmdlet, code, *writes):

@@ -1,7 +1,7 @@
 """The built-in example. test_ways_in.py rehearses it from an installed hvlab."""
 
-from lab.windows.rehearsal.example import FILE, is_example
 from protocol.io.packages import ROOT
+from windows.rehearsal.example import FILE, is_example
 
 
 def test_manual_shows_the_script_that_the_wheel_carries():

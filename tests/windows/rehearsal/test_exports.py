@@ -4,12 +4,12 @@ from pathlib import Path
 
 import pytest
 
-from lab.windows.rehearsal.exports import with_windows_paths
-from lab.windows.rehearsal.faults.calls import CallFails
-from lab.windows.rehearsal.judge import judge
-from lab.windows.rehearsal.snapshot import Item
-from lab.windows.rehearsal.story import tell
-from tests.lab.windows.rehearsal.runs import call, cluster, run
+from tests.windows.rehearsal.runs import call, cluster, run
+from windows.rehearsal.exports import with_windows_paths
+from windows.rehearsal.faults.calls import CallFails
+from windows.rehearsal.judge import judge
+from windows.rehearsal.snapshot import Item
+from windows.rehearsal.story import tell
 
 OLD = Item(kind="export", name=r"\\node1\C$\Old\vm1", identity="1", vm="vm1")
 NEW = Item(kind="export", name=r"\\node1\C$\New\vm1", identity="2", vm="vm1")

@@ -5,13 +5,13 @@ from dataclasses import replace
 
 import pytest
 
-from lab.windows.rehearsal.faults.starting_states import VmOff
-from lab.windows.rehearsal.history import backdate, find_idle_deletions
-from lab.windows.rehearsal.judge import judge_clean
-from lab.windows.rehearsal.outline import Command, Outline
-from lab.windows.rehearsal.selection import Selection
-from lab.windows.rehearsal.snapshot import Item
-from tests.lab.windows.rehearsal.runs import SCRIPT, call, cluster, run
+from tests.windows.rehearsal.runs import SCRIPT, call, cluster, run
+from windows.rehearsal.faults.starting_states import VmOff
+from windows.rehearsal.history import backdate, find_idle_deletions
+from windows.rehearsal.judge import judge_clean
+from windows.rehearsal.outline import Command, Outline
+from windows.rehearsal.selection import Selection
+from windows.rehearsal.snapshot import Item
 
 DELETION = Command(name="Remove-VMSnapshot", script=SCRIPT, line=2)
 OUTLINE = Outline(commands=[Command(name="Checkpoint-VM", script=SCRIPT, line=3), DELETION])

@@ -4,17 +4,9 @@ from dataclasses import replace
 
 import pytest
 
-from lab.windows.rehearsal.faults.calls import CallFails, Interrupted, ReadFails, ReplyLost
-from lab.windows.rehearsal.faults.migrations import MigrationFails, TargetDies
-from lab.windows.rehearsal.faults.restarts import NoRejoin, StaysDown
-from lab.windows.rehearsal.faults.starting_states import NoShutdown
-from lab.windows.rehearsal.findings import Cure
-from lab.windows.rehearsal.judge import find_disturbance, find_unanswered_prompt, judge
-from lab.windows.rehearsal.run import Hang, Place
-from lab.windows.rehearsal.snapshot import Item, NodeState, VmState
 from protocol.client.gaps import Gap
 from protocol.event_ids import EventId
-from tests.lab.windows.rehearsal.runs import (
+from tests.windows.rehearsal.runs import (
     DOWN,
     DRAIN,
     DRAINED,
@@ -29,6 +21,14 @@ from tests.lab.windows.rehearsal.runs import (
     event,
     run,
 )
+from windows.rehearsal.faults.calls import CallFails, Interrupted, ReadFails, ReplyLost
+from windows.rehearsal.faults.migrations import MigrationFails, TargetDies
+from windows.rehearsal.faults.restarts import NoRejoin, StaysDown
+from windows.rehearsal.faults.starting_states import NoShutdown
+from windows.rehearsal.findings import Cure
+from windows.rehearsal.judge import find_disturbance, find_unanswered_prompt, judge
+from windows.rehearsal.run import Hang, Place
+from windows.rehearsal.snapshot import Item, NodeState, VmState
 
 FAILS = MigrationFails(call=DRAIN)
 DIES = TargetDies(call=DRAIN)

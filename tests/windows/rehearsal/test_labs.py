@@ -3,7 +3,7 @@
 import pytest
 
 from lab.topology.topology import parse_topology
-from lab.windows.rehearsal.labs import IN_USE_BYTES, SLOW_IN_USE_BYTES, shortened
+from windows.rehearsal.labs import IN_USE_BYTES, SLOW_IN_USE_BYTES, shortened
 
 
 def lightened(keys, slow_vm=""):

@@ -5,8 +5,8 @@ import json
 import pytest
 
 from lab.faults.triggers import Trigger
-from lab.windows.rehearsal.faults.calls import CallFails
-from lab.windows.rehearsal.observer import ScriptObserver
+from windows.rehearsal.faults.calls import CallFails
+from windows.rehearsal.observer import ScriptObserver
 
 GUID = "67d842c5-131b-4eb8-84ac-58119cca6392"
 OWN_SCRIPT = f"/pipeline/{GUID}.ps1"

@@ -2,9 +2,9 @@
 
 import pytest
 
-from lab.windows.rehearsal.clock import Reading
-from lab.windows.rehearsal.pacing import Activity, Blocked, is_at_rest
-from lab.windows.rehearsal.run import Place
+from windows.rehearsal.clock import Reading
+from windows.rehearsal.pacing import Activity, Blocked, is_at_rest
+from windows.rehearsal.run import Place
 
 
 def test_stuck_transition_becomes_rest_but_work_never_does():

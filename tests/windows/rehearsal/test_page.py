@@ -5,13 +5,13 @@ from dataclasses import replace
 
 import pytest
 
-from lab.windows.rehearsal.acceptances import Acceptances
-from lab.windows.rehearsal.findings import Code, Finding
-from lab.windows.rehearsal.page import as_html
-from lab.windows.rehearsal.results import CaseResult
-from lab.windows.rehearsal.run import Place
-from tests.lab.windows.rehearsal.runs import DRAIN, PATCHED, SCRIPT
-from tests.support.lab.rehearsal_report import CASE, MACHINE, OUTAGE, results_of
+from tests.support.windows.rehearsal_report import CASE, MACHINE, OUTAGE, results_of
+from tests.windows.rehearsal.runs import DRAIN, PATCHED, SCRIPT
+from windows.rehearsal.acceptances import Acceptances
+from windows.rehearsal.findings import Code, Finding
+from windows.rehearsal.page import as_html
+from windows.rehearsal.results import CaseResult
+from windows.rehearsal.run import Place
 
 PAUSED = Finding(Code.LEFT_CHANGED, Place(SCRIPT, 1), "node2 stays paused")
 ACCEPTED = Acceptances.parse([f"{OUTAGE.name}=planned"], Code)

@@ -4,10 +4,10 @@ from dataclasses import replace
 
 import pytest
 
-from lab.windows.rehearsal.faults.calls import CallFails
-from lab.windows.rehearsal.plan import plan_cases
-from lab.windows.rehearsal.snapshot import Item
-from tests.lab.windows.rehearsal.runs import DRAIN, DRAINED, PATCHED, RESTART, call, cluster, run
+from tests.windows.rehearsal.runs import DRAIN, DRAINED, PATCHED, RESTART, call, cluster, run
+from windows.rehearsal.faults.calls import CallFails
+from windows.rehearsal.plan import plan_cases
+from windows.rehearsal.snapshot import Item
 
 WITNESS = {("the witness", "name"): "share", ("the quorum", "mode"): "NodeAndFileShareMajority"}
 

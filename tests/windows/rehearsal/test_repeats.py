@@ -2,9 +2,9 @@
 
 import asyncio
 
-from lab.windows.rehearsal.findings import Code
-from lab.windows.rehearsal.repeats import Repeats
-from lab.windows.rehearsal.run import Place
+from windows.rehearsal.findings import Code
+from windows.rehearsal.repeats import Repeats
+from windows.rehearsal.run import Place
 
 OUTAGE = (Code.OUTAGE, Place("patch.ps1", 2))
 HANG = (Code.HANG, Place("patch.ps1", 3))

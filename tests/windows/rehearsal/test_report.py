@@ -5,31 +5,9 @@ from dataclasses import replace
 import junitparser
 import pytest
 
-from lab.windows.rehearsal.acceptances import Acceptances
-from lab.windows.rehearsal.advice import advise
-from lab.windows.rehearsal.faults.calls import CallFails
-from lab.windows.rehearsal.faults.case import NotTried
-from lab.windows.rehearsal.findings import Code, Cure, Finding
-from lab.windows.rehearsal.judge import judge
-from lab.windows.rehearsal.outline import Command, Outline
-from lab.windows.rehearsal.page import as_html
-from lab.windows.rehearsal.plays import LOG_NAME, read_tasks
-from lab.windows.rehearsal.report import as_json, as_junit, as_text
-from lab.windows.rehearsal.results import CaseResult
-from lab.windows.rehearsal.run import Place
-from lab.windows.rehearsal.story import tell
 from protocol.client.gaps import Gap
-from tests.lab.windows.rehearsal.runs import (
-    DRAIN,
-    DRAINED,
-    PATCHED,
-    RESTART,
-    SCRIPT,
-    call,
-    event,
-    run,
-)
-from tests.support.lab.rehearsal_report import (
+from tests.support.parsed_html import MARKUP, ParsedHtml
+from tests.support.windows.rehearsal_report import (
     CASE,
     IGNORED,
     MACHINE,
@@ -39,7 +17,29 @@ from tests.support.lab.rehearsal_report import (
     results_of,
     results_with,
 )
-from tests.support.parsed_html import MARKUP, ParsedHtml
+from tests.windows.rehearsal.runs import (
+    DRAIN,
+    DRAINED,
+    PATCHED,
+    RESTART,
+    SCRIPT,
+    call,
+    event,
+    run,
+)
+from windows.rehearsal.acceptances import Acceptances
+from windows.rehearsal.advice import advise
+from windows.rehearsal.faults.calls import CallFails
+from windows.rehearsal.faults.case import NotTried
+from windows.rehearsal.findings import Code, Cure, Finding
+from windows.rehearsal.judge import judge
+from windows.rehearsal.outline import Command, Outline
+from windows.rehearsal.page import as_html
+from windows.rehearsal.plays import LOG_NAME, read_tasks
+from windows.rehearsal.report import as_json, as_junit, as_text
+from windows.rehearsal.results import CaseResult
+from windows.rehearsal.run import Place
+from windows.rehearsal.story import tell
 
 REPORTS = [as_text, as_junit, lambda results: as_html(results, MACHINE, ""), as_json]
 

@@ -4,13 +4,13 @@ from dataclasses import replace
 
 import pytest
 
-from lab.windows.rehearsal.faults.calls import CallFails
-from lab.windows.rehearsal.faults.storage import ExportFailsOnce
-from lab.windows.rehearsal.findings import Cure
-from lab.windows.rehearsal.judge import judge, judge_clean
-from lab.windows.rehearsal.plan import plan_cases
-from lab.windows.rehearsal.snapshot import Item
-from tests.lab.windows.rehearsal.runs import call, cluster, event, run
+from tests.windows.rehearsal.runs import call, cluster, event, run
+from windows.rehearsal.faults.calls import CallFails
+from windows.rehearsal.faults.storage import ExportFailsOnce
+from windows.rehearsal.findings import Cure
+from windows.rehearsal.judge import judge, judge_clean
+from windows.rehearsal.plan import plan_cases
+from windows.rehearsal.snapshot import Item
 
 TAKE = call(1, "Checkpoint-VM", "POST /vms/vm1/checkpoints")
 LIST = call(3, "Get-VMSnapshot")

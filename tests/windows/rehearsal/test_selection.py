@@ -5,8 +5,8 @@ from dataclasses import replace
 import pytest
 
 from cli.errors import UsageError
-from lab.windows.rehearsal.selection import Selection, Shard
-from tests.lab.windows.rehearsal.runs import DRAIN, DRAINED, PATCHED, RESTART, call, event, run
+from tests.windows.rehearsal.runs import DRAIN, DRAINED, PATCHED, RESTART, call, event, run
+from windows.rehearsal.selection import Selection, Shard
 
 RETRIED = run(calls=[replace(DRAIN, result="failed", fault="call-fails"), DRAIN])
 

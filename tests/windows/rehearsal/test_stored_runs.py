@@ -2,8 +2,8 @@
 
 import pytest
 
-from lab.windows.rehearsal.judge import judge_clean
-from tests.lab.windows.rehearsal.stored_runs import PAIRS, expected_findings, findings_of, load
+from tests.windows.rehearsal.stored_runs import PAIRS, expected_findings, findings_of, load
+from windows.rehearsal.judge import judge_clean
 
 
 @pytest.mark.parametrize("name", PAIRS)

@@ -4,9 +4,9 @@ import pytest
 
 from cli.errors import UsageError
 from lab.topology.topology import builtin, dump_topology, parse_topology
-from lab.windows.rehearsal.node_names import with_node_names
-from lab.windows.rehearsal.stubs import Stub, Stubs, draft_stub_file
-from lab.windows.rehearsal.subject import Subject, load_program, load_script, outside_commands
+from windows.rehearsal.node_names import with_node_names
+from windows.rehearsal.stubs import Stub, Stubs, draft_stub_file
+from windows.rehearsal.subject import Subject, load_program, load_script, outside_commands
 
 
 def test_commands_that_reach_outside_are_named_unless_in_a_comment():

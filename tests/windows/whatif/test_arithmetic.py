@@ -9,10 +9,10 @@ from random import Random
 import pytest
 
 from lab.topology.topology import parse_topology
-from lab.windows.whatif.answers import answer_cases
-from lab.windows.whatif.cases import cases_of
-from tests.lab.windows.whatif import arithmetic
-from tests.lab.windows.whatif.arithmetic import GIB, PASS, UNDECIDED
+from tests.windows.whatif import arithmetic
+from tests.windows.whatif.arithmetic import GIB, PASS, UNDECIDED
+from windows.whatif.answers import answer_cases
+from windows.whatif.cases import cases_of
 
 pytestmark = pytest.mark.slow
 

@@ -2,9 +2,9 @@
 
 import pytest
 
-from lab.windows.whatif.answers import answer_cases
-from lab.windows.whatif.cases import cases_of
-from tests.lab.topology.clusters import GIB, disk, imported, network, node, vm
+from tests.windows.importing.clusters import GIB, disk, imported, network, node, vm
+from windows.whatif.answers import answer_cases
+from windows.whatif.cases import cases_of
 
 pytestmark = pytest.mark.slow
 

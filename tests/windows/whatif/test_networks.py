@@ -6,8 +6,8 @@ from lab.common.errors import TopologyError
 from lab.topology.topology import parse_topology
 from lab.verify.scenarios.execution import run_simulated
 from lab.verify.scenarios.expectations import Verdict
-from lab.windows.whatif.answers import answer_cases
-from lab.windows.whatif.cases import cases_of
+from windows.whatif.answers import answer_cases
+from windows.whatif.cases import cases_of
 
 LAN = "lan: {subnet: 10.0.1.0/24, gateway: true}"
 CSV = "csv: {subnet: 10.0.2.0/24}"

@@ -7,11 +7,11 @@ from dataclasses import dataclass, field
 import pytest
 
 from lab.topology.topology import parse_topology
-from lab.windows.whatif import remedies
-from lab.windows.whatif.answers import answer_cases
-from lab.windows.whatif.cases import cases_of
-from lab.windows.whatif.findings import condition_findings
-from lab.windows.whatif.remedies import REMEDIES, Level, Remedy
+from windows.whatif import remedies
+from windows.whatif.answers import answer_cases
+from windows.whatif.cases import cases_of
+from windows.whatif.findings import condition_findings
+from windows.whatif.remedies import REMEDIES, Level, Remedy
 
 pytestmark = pytest.mark.slow
 

@@ -16,13 +16,13 @@ from lab.verify.scenarios.expectations import Verdict
 from lab.verify.scenarios.script import parse
 from lab.verify.scenarios.simulated.runner import SimScenarioRunner
 from lab.verify.scenarios.simulated.settling import run_until_settled
-from lab.windows.whatif import report, summary
-from lab.windows.whatif.answers import Answer, answer_cases
-from lab.windows.whatif.cases import cases_of
-from lab.windows.whatif.page import render_html
-from lab.windows.whatif.remedies import Finding, Level
+from windows.whatif import report, summary
+from windows.whatif.answers import Answer, answer_cases
+from windows.whatif.cases import cases_of
+from windows.whatif.page import render_html
+from windows.whatif.remedies import Finding, Level
 
-OFFICE = Path(__file__).parents[4] / "docs/examples/whatif/office.yaml"
+OFFICE = Path(__file__).parents[3] / "docs/examples/whatif/office.yaml"
 SEEN = [Evidence(subject="web", examined=1, unit="spans")]
 NETWORKS = "{lan: {subnet: 10.0.1.0/24, gateway: true}, csv: {subnet: 10.0.2.0/24}}"
 

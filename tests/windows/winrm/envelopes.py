@@ -1,6 +1,6 @@
 """Build WS-Management requests for tests."""
 
-from lab.winrm.requests import CMD_URI, NAMESPACES, SHELL, TRANSFER
+from windows.winrm.requests import CMD_URI, NAMESPACES, SHELL, TRANSFER
 
 SHELL_ID = "0F6B1C1E-8A53-4C0B-9D0E-2B7F5A3C9D11"
 COMMAND_ID = "7C1D2E3F-4A5B-4C6D-8E7F-901A2B3C4D5E"

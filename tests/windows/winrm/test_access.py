@@ -6,7 +6,7 @@ import pytest
 
 from lab.deploy.cluster import make_topology
 from lab.net.fabric.cuts import Cut
-from lab.winrm.access import is_cut_off, is_valid_basic, management_networks
+from windows.winrm.access import is_cut_off, is_valid_basic, management_networks
 
 
 @pytest.mark.parametrize(

@@ -4,10 +4,10 @@ import struct
 
 import pytest
 
-from lab.winrm import encryption, psrp
-from lab.winrm.faults import WsmanFault
-from lab.winrm.psrp import POOL, Packet
-from tests.lab.winrm.envelopes import COMMAND_ID
+from tests.windows.winrm.envelopes import COMMAND_ID
+from windows.winrm import encryption, psrp
+from windows.winrm.faults import WsmanFault
+from windows.winrm.psrp import POOL, Packet
 
 PIPELINE_OUTPUT = 0x00041004
 START, END = 1, 2

@@ -1,6 +1,6 @@
 """The folder in which an endpoint's commands start."""
 
-from lab.winrm.io.program import prepare_home
+from windows.winrm.io.program import prepare_home
 
 
 def test_files_in_the_working_folder_of_a_released_lab_move_and_replace_nothing(tmp_path):

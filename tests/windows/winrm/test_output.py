@@ -4,11 +4,11 @@ from defusedxml.ElementTree import fromstring
 from hypothesis import given
 from hypothesis import strategies as st
 
-from lab.winrm import responses
-from lab.winrm.faults import FaultKind, WsmanFault
-from lab.winrm.output import Batch, Output
-from lab.winrm.requests import ENVELOPE_BYTES_MIN, HEADER_CHARS_MAX, SHELL
-from tests.lab.winrm.envelopes import COMMAND_ID
+from tests.windows.winrm.envelopes import COMMAND_ID
+from windows.winrm import responses
+from windows.winrm.faults import FaultKind, WsmanFault
+from windows.winrm.output import Batch, Output
+from windows.winrm.requests import ENVELOPE_BYTES_MIN, HEADER_CHARS_MAX, SHELL
 
 
 @given(

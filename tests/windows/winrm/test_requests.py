@@ -2,10 +2,10 @@
 
 import pytest
 
-from lab.winrm import requests
-from lab.winrm.faults import FaultKind, WsmanFault
-from lab.winrm.requests import POWERSHELL_URI, parse_duration, parse_envelope, parse_operation
-from tests.lab.winrm.envelopes import COMMAND_ID, SHELL_ID, create, envelope
+from tests.windows.winrm.envelopes import COMMAND_ID, SHELL_ID, create, envelope
+from windows.winrm import requests
+from windows.winrm.faults import FaultKind, WsmanFault
+from windows.winrm.requests import POWERSHELL_URI, parse_duration, parse_envelope, parse_operation
 
 
 def parse(data):

@@ -1,4 +1,4 @@
-# Compiles the base assembly and then the modules, side by side, for cli/pwsh/io/build.py.
+# Compiles the base assembly and then the modules, side by side, for windows/pwsh/io/build.py.
 # It prints "compiled NAME" for each, and at the end $PSHOME. One process does it all, because the compiler is slow to start.
 param([string]$Output)
 

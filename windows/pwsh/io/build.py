@@ -1,6 +1,6 @@
 """Compiles the base assembly and the modules into the cache, once for each pwsh.
 
-`python -m cli.pwsh.io.build` does that ahead of the first shell, as the container image does.
+`python -m windows.pwsh.io.build` does that ahead of the first shell, as the container image does.
 """
 
 import hashlib
@@ -13,8 +13,8 @@ import threading
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 
-from cli.pwsh.io.cache import cache_folder, locked
-from cli.pwsh.io.install import OFFLINE, REMEDY, NoPowerShell, require_pwsh
+from lab.deploy.pwsh.cache import cache_folder, locked
+from lab.deploy.pwsh.install import OFFLINE, REMEDY, NoPowerShell, require_pwsh
 from protocol.client.errors import CliError
 from protocol.io.os_errors import in_words
 

@@ -6,7 +6,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from cli.pwsh.command_line import SHELL, as_script, plan_command
+from windows.pwsh.command_line import SHELL, as_script, plan_command
 
 
 def main() -> None:

@@ -14,16 +14,16 @@ from cli.errors import CliError, UsageError
 from cli.io.client import Client
 from cli.io.event_loop import run
 from cli.io.http import Http
-from cli.pwsh.io.launch import Launch, prepare
-from cli.pwsh.io.script_file import read_script
-from cli.pwsh.io.shell import Request, run_prompt, run_request
-from cli.pwsh.options import ShellOptions, default_node, named_node
 from cli.session import Data
 from protocol.client.gaps import ACCEPT_VARIABLE, join_names
 from protocol.error_codes import ErrorCode
 from protocol.io import timeouts
 from protocol.tokens import TOKEN_VARIABLE
 from protocol.windows.personalities import Personality
+from windows.pwsh.io.launch import Launch, prepare
+from windows.pwsh.io.script_file import read_script
+from windows.pwsh.io.shell import Request, run_prompt, run_request
+from windows.pwsh.options import ShellOptions, default_node, named_node
 
 DEFAULT_NODE_TIMEOUT_S = 5.0
 

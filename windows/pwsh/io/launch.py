@@ -7,10 +7,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from cli.pwsh.io.build import ASSEMBLY, CATALOGUE, MODULES, require_runtime
-from cli.pwsh.io.cache import cache_folder
-from cli.pwsh.io.install import OFFLINE, require_pwsh
+from lab.deploy.pwsh.cache import cache_folder
+from lab.deploy.pwsh.install import OFFLINE, require_pwsh
 from protocol.naming import DOMAIN
+from windows.pwsh.io.build import ASSEMBLY, CATALOGUE, MODULES, require_runtime
 
 PROFILE = r"C:\Users\Administrator"
 WINDOWS_VARIABLES = {

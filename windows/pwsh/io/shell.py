@@ -11,8 +11,8 @@ from dataclasses import dataclass
 from typing import IO, Literal
 
 from cli.errors import EXIT_FAILED
-from cli.pwsh.io.launch import Launch
 from protocol.io.kernel import memfd_create
+from windows.pwsh.io.launch import Launch
 
 GREETING = "Get-Command -Module FailoverClusters, Hyper-V lists the cmdlets; exit ends."
 PROMPT_SETUP = (

@@ -9,11 +9,11 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from cli.errors import EXIT_NO_API
-from cli.pwsh.io.build import COMPILE_TIMEOUT_S, MODULES
-from cli.pwsh.io.install import NoPowerShell
-from cli.pwsh.io.launch import Launch, prepare
-from cli.pwsh.io.shell import Request
+from lab.deploy.pwsh.install import NoPowerShell
 from protocol.io.os_errors import in_words
+from windows.pwsh.io.build import COMPILE_TIMEOUT_S, MODULES
+from windows.pwsh.io.launch import Launch, prepare
+from windows.pwsh.io.shell import Request
 
 
 def try_cmdlet(environ: Mapping[str, str] = os.environ) -> str:

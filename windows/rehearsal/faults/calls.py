@@ -6,11 +6,11 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import ClassVar, Self
 
-from lab.windows.rehearsal.faults.case import Case, Excuses, file_name
-from lab.windows.rehearsal.faults.injector import Injector
-from lab.windows.rehearsal.findings import Cure
-from lab.windows.rehearsal.run import Run
 from protocol.client.calls import Call
+from windows.rehearsal.faults.case import Case, Excuses, file_name
+from windows.rehearsal.faults.injector import Injector
+from windows.rehearsal.findings import Cure
+from windows.rehearsal.run import Run
 
 FOREVER = sys.maxsize
 REMOTE_READS = re.compile(

@@ -9,12 +9,12 @@ from typing import ClassVar, Self
 
 from lab.faults.triggers import Trigger
 from lab.topology.topology import Topology
-from lab.windows.rehearsal.faults.injector import Injector
-from lab.windows.rehearsal.findings import Cure
-from lab.windows.rehearsal.history import describe_history
-from lab.windows.rehearsal.run import Run
 from protocol.client.calls import Call
 from protocol.event_ids import EventId
+from windows.rehearsal.faults.injector import Injector
+from windows.rehearsal.findings import Cure
+from windows.rehearsal.history import describe_history
+from windows.rehearsal.run import Run
 
 
 def file_name(call: Call) -> str:

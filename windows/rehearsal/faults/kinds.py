@@ -1,7 +1,7 @@
 """The list of a rehearsal's faults."""
 
-from lab.windows.rehearsal.faults import calls, migrations, restarts, starting_states, storage
-from lab.windows.rehearsal.faults.case import Case
+from windows.rehearsal.faults import calls, migrations, restarts, starting_states, storage
+from windows.rehearsal.faults.case import Case
 
 KINDS: tuple[type[Case], ...] = (
     migrations.MigrationFails,

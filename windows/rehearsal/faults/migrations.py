@@ -5,15 +5,15 @@ from dataclasses import dataclass
 from typing import ClassVar, Self
 
 from lab.faults.triggers import Trigger
-from lab.windows.rehearsal.faults.case import Case
-from lab.windows.rehearsal.faults.injector import Injector
-from lab.windows.rehearsal.labs import SLOW_IN_USE_BYTES
-from lab.windows.rehearsal.run import Run
-from lab.windows.rehearsal.snapshot import Row
 from protocol.client.calls import Call
 from protocol.event_ids import EventId
 from protocol.migration_options import RATE_BYTES_PER_S_MIN
 from protocol.names import Step
+from windows.rehearsal.faults.case import Case
+from windows.rehearsal.faults.injector import Injector
+from windows.rehearsal.labs import SLOW_IN_USE_BYTES
+from windows.rehearsal.run import Run
+from windows.rehearsal.snapshot import Row
 
 CRAWL_LEASES = 1.5
 """How long a slow migration takes in real time."""

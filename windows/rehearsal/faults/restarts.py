@@ -4,11 +4,11 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Self
 
-from lab.windows.rehearsal.faults.case import Case, Excuses
-from lab.windows.rehearsal.faults.injector import Injector
-from lab.windows.rehearsal.run import Run
-from lab.windows.rehearsal.writes import Effect, targets_of
 from protocol.client.calls import Call
+from windows.rehearsal.faults.case import Case, Excuses
+from windows.rehearsal.faults.injector import Injector
+from windows.rehearsal.run import Run
+from windows.rehearsal.writes import Effect, targets_of
 
 
 def was_restarted(run: Run, node: str) -> bool:

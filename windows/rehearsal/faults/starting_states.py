@@ -9,18 +9,18 @@ from lab.common.polling import until
 from lab.faults.power import NodePower
 from lab.topology.san import witness_lun
 from lab.topology.topology import Topology
-from lab.windows.rehearsal.faults.case import Case, Excuses, cases_at_calls
-from lab.windows.rehearsal.faults.injector import Injector, Unfit
-from lab.windows.rehearsal.faults.restarts import was_restarted
-from lab.windows.rehearsal.faults.storage import JobFailsWhileOff
-from lab.windows.rehearsal.run import NODE_STOPS, Run, is_about
-from lab.windows.rehearsal.writes import has_effect, writes_of
 from protocol.api.groups import Group
 from protocol.api.nodes import Node
 from protocol.api.vms import Vm
 from protocol.client.calls import Call
 from protocol.event_ids import EventId
 from protocol.units import MIB
+from windows.rehearsal.faults.case import Case, Excuses, cases_at_calls
+from windows.rehearsal.faults.injector import Injector, Unfit
+from windows.rehearsal.faults.restarts import was_restarted
+from windows.rehearsal.faults.storage import JobFailsWhileOff
+from windows.rehearsal.run import NODE_STOPS, Run, is_about
+from windows.rehearsal.writes import has_effect, writes_of
 
 WITNESS_TIMEOUT_S = 60.0
 POLL_INTERVAL_S = 0.1

@@ -5,16 +5,16 @@ from dataclasses import dataclass, replace
 from typing import ClassVar, Self
 
 from cli.paths import path
-from lab.windows.rehearsal.faults.case import Case, Excuses
-from lab.windows.rehearsal.faults.injector import Injector, Unfit
-from lab.windows.rehearsal.findings import Cure
-from lab.windows.rehearsal.run import Run, is_about
-from lab.windows.rehearsal.writes import Effect, has_effect
 from protocol.api.vms import Vm
 from protocol.client.calls import Call
 from protocol.io.breakpoints import JobKind
 from protocol.units import MIB
 from protocol.workload import DISK_WORKLOADS, part_names
+from windows.rehearsal.faults.case import Case, Excuses
+from windows.rehearsal.faults.injector import Injector, Unfit
+from windows.rehearsal.findings import Cure
+from windows.rehearsal.run import Run, is_about
+from windows.rehearsal.writes import Effect, has_effect
 
 JOBS: dict[Effect, JobKind] = {
     Effect.EXPORT: "export",  # first, because the export of a running VM takes a checkpoint too

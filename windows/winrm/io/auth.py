@@ -9,8 +9,8 @@ from pathlib import Path
 
 import spnego
 
-from lab.winrm import access, encryption
-from lab.winrm.faults import malformed
+from windows.winrm import access, encryption
+from windows.winrm.faults import malformed
 
 BASIC_CHALLENGE = 'Basic realm="WSMAN"'
 

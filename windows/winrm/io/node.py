@@ -13,10 +13,10 @@ from agent.io.state_dir import read_record
 from lab.net.netns import records
 from lab.process.home import LabRecord
 from lab.topology.topology import load_topology
-from lab.winrm import access
-from lab.winrm.faults import FaultKind, WsmanFault
 from protocol.advice import advise
 from protocol.installation import Management
+from windows.winrm import access
+from windows.winrm.faults import FaultKind, WsmanFault
 
 POLL_INTERVAL_S = 0.1
 SO_ATTACH_FILTER, SO_DETACH_FILTER = 26, 27

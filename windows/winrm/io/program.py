@@ -11,21 +11,21 @@ from pathlib import Path
 
 from aiohttp import web
 
-from cli.pwsh.command_line import ALLOW_VARIABLE
-from cli.pwsh.io.launch import prepare
 from lab.common.errors import LabError
 from lab.deploy.winrm import read_password
 from lab.process.home import WINRM_HOST, Home, LabRecord, find_record
 from lab.process.procfs import is_running
-from lab.winrm.io.auth import configure_ntlm
-from lab.winrm.io.listener import accept_connections, issue_certificate
-from lab.winrm.io.node import Node
-from lab.winrm.io.server import Server
-from lab.winrm.io.service import Service
-from lab.winrm.io.shells import Host
-from lab.winrm.requests import IDLE_TIMEOUT_S_MAX
 from protocol.advice import advise
 from protocol.io.kernel import pidfd_open
+from windows.pwsh.command_line import ALLOW_VARIABLE
+from windows.pwsh.io.launch import prepare
+from windows.winrm.io.auth import configure_ntlm
+from windows.winrm.io.listener import accept_connections, issue_certificate
+from windows.winrm.io.node import Node
+from windows.winrm.io.server import Server
+from windows.winrm.io.service import Service
+from windows.winrm.io.shells import Host
+from windows.winrm.requests import IDLE_TIMEOUT_S_MAX
 
 SHUTDOWN_TIMEOUT_S = 0.1
 MACHINE_PROGRAMS = ("systemctl", "init", "telinit")

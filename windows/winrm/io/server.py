@@ -5,12 +5,12 @@ import weakref
 
 from aiohttp import web
 
-from lab.winrm import encryption, responses
-from lab.winrm.faults import FaultKind, WsmanFault
-from lab.winrm.io.auth import BASIC_CHALLENGE, REFUSED, ConnectionAuth
-from lab.winrm.io.node import Node
-from lab.winrm.io.service import Service, guid
-from lab.winrm.requests import ENVELOPE_BYTES_MAX, parse_envelope, parse_operation
+from windows.winrm import encryption, responses
+from windows.winrm.faults import FaultKind, WsmanFault
+from windows.winrm.io.auth import BASIC_CHALLENGE, REFUSED, ConnectionAuth
+from windows.winrm.io.node import Node
+from windows.winrm.io.service import Service, guid
+from windows.winrm.requests import ENVELOPE_BYTES_MAX, parse_envelope, parse_operation
 
 SOAP = "application/soap+xml"
 ALLOW_BASIC = """winrm set winrm/config/service/auth '@{Basic="true"}'"""

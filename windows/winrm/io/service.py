@@ -7,13 +7,13 @@ import uuid
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
-from lab.winrm import requests, responses
-from lab.winrm.faults import FaultKind, WsmanFault, timed_out
-from lab.winrm.io.node import Node
-from lab.winrm.io.shells import Host, PsrpShell, Shell, WinrsShell
-from lab.winrm.requests import Envelope, Operation
 from protocol.io import timeouts
 from protocol.version import VERSION
+from windows.winrm import requests, responses
+from windows.winrm.faults import FaultKind, WsmanFault, timed_out
+from windows.winrm.io.node import Node
+from windows.winrm.io.shells import Host, PsrpShell, Shell, WinrsShell
+from windows.winrm.requests import Envelope, Operation
 
 SHELLS_MAX = 30
 """Windows' default MaxShellsPerUser."""

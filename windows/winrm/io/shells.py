@@ -12,7 +12,10 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
-from cli.pwsh.command_line import (
+from protocol.client.gaps import ACCEPT_VARIABLE, Gap, join_names
+from protocol.client.io.journal import SCRIPT_CLOCK, JournalReader
+from protocol.io.kernel import pidfd_open
+from windows.pwsh.command_line import (
     SHELL,
     Finished,
     RunPowerShell,
@@ -22,14 +25,11 @@ from cli.pwsh.command_line import (
     plan_command,
     shell_environment,
 )
-from lab.winrm import psrp
-from lab.winrm.faults import FaultKind, WsmanFault
-from lab.winrm.output import Output
-from lab.winrm.psrp import POOL, Packet
-from lab.winrm.requests import Command, Create, Input, decode_base64
-from protocol.client.gaps import ACCEPT_VARIABLE, Gap, join_names
-from protocol.client.io.journal import SCRIPT_CLOCK, JournalReader
-from protocol.io.kernel import pidfd_open
+from windows.winrm import psrp
+from windows.winrm.faults import FaultKind, WsmanFault
+from windows.winrm.output import Output
+from windows.winrm.psrp import POOL, Packet
+from windows.winrm.requests import Command, Create, Input, decode_base64
 
 BUFFERED_BYTES_MAX = 8 * 2**20
 """With this much of its output waiting for the client, a process blocks on its next write."""

@@ -5,10 +5,10 @@ import re
 
 import pytest
 
-from lab.topology.importing.collected import collector_script
 from lab.topology.topology import parse_topology
 from tests.live.cli import Cli
 from tests.support.pwsh import needs_pwsh
+from windows.importing.collected import collector_script
 
 pytestmark = needs_pwsh
 

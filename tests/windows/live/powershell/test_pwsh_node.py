@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from cli.pwsh.io.install import find_pwsh
+from lab.deploy.pwsh.install import find_pwsh
 from lab.process.home import locked
 from tests.live.cli import WITHIN_S, Cli
 from tests.support.pwsh import PowerShell, needs_pwsh

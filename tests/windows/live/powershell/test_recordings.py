@@ -5,8 +5,8 @@ import json
 import pytest
 
 from tests.live.cli import Cli
-from tests.live.recordings import RECORDINGS
 from tests.support.pwsh import PowerShell, needs_pwsh
+from tests.windows.live.recordings import RECORDINGS
 
 pytestmark = [pytest.mark.live, needs_pwsh]
 

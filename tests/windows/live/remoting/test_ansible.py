@@ -15,14 +15,14 @@ import yaml
 from lab.process.home import Home
 from protocol.client.io.journal import JournalReader
 from protocol.io.packages import ROOT
-from tests.live.winrm_clients import POWER_COMMANDS, assert_shadowed, winrm_lab
 from tests.support.figures import flatten, is_zero, unexplained, zeroed
 from tests.support.pwsh import needs_pwsh
+from tests.windows.live.winrm_clients import POWER_COMMANDS, assert_shadowed, winrm_lab
 
 pytestmark = [needs_pwsh, pytest.mark.slow]
 
 PLAY = ROOT / "docs/examples/ansible/restart-nodes.yml"
-BASICS = ROOT / "tests/live/ansible/basics.yml"
+BASICS = ROOT / "tests/windows/live/ansible/basics.yml"
 ROUNDS = int(os.environ.get("HVLAB_TEST_ANSIBLE_ROUNDS", "1"))
 PLAY_TIMEOUT_S = 400
 MIGRATION_COMPLETED = 20418

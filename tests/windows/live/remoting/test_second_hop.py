@@ -7,8 +7,8 @@ import pytest
 from requests_credssp.exceptions import AuthenticationException, NTStatusException
 from winrm.exceptions import WinRMError, WinRMTransportError
 
-from tests.live.winrm_clients import invoke, pywinrm, runspace_pool, winrm_lab
 from tests.support.pwsh import PowerShell, needs_pwsh
+from tests.windows.live.winrm_clients import invoke, pywinrm, runspace_pool, winrm_lab
 
 pytestmark = [pytest.mark.live, needs_pwsh]
 

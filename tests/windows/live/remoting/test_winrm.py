@@ -18,13 +18,10 @@ from winrm.exceptions import WSManFaultError as WinrmFault
 from hvlab import Inconclusive, Refused, ScriptFailed
 from hvlab.lab import lifetime_of
 from lab.common.polling import until
-from lab.winrm import encryption
-from lab.winrm.faults import FaultKind
-from lab.winrm.io.service import SHELLS_MAX
-from lab.winrm.requests import ENVELOPE_BYTES_MAX, POWERSHELL_URI
 from protocol.client.io.journal import JournalReader
-from tests.lab.winrm.envelopes import create, envelope
-from tests.live.winrm_clients import (
+from tests.support.pwsh import needs_pwsh
+from tests.support.stub_windows import StubWindows
+from tests.windows.live.winrm_clients import (
     POWER_COMMANDS,
     WAIT_TIMEOUT_S,
     assert_shadowed,
@@ -36,8 +33,11 @@ from tests.live.winrm_clients import (
     winrm_lab,
     wsman,
 )
-from tests.support.pwsh import needs_pwsh
-from tests.support.stub_windows import StubWindows
+from tests.windows.winrm.envelopes import create, envelope
+from windows.winrm import encryption
+from windows.winrm.faults import FaultKind
+from windows.winrm.io.service import SHELLS_MAX
+from windows.winrm.requests import ENVELOPE_BYTES_MAX, POWERSHELL_URI
 
 pytestmark = [needs_pwsh, pytest.mark.slow]
 

@@ -12,12 +12,14 @@ import requests
 import yaml
 from pypsrp.shell import Process, WinRS
 
-from cli.pwsh.io.install import find_pwsh
 from hvlab import WinrmEndpoint
 from lab.common.polling import until
+from lab.deploy.pwsh.install import find_pwsh
 from lab.process.home import locked
 from tests.live.cli import WITHIN_S, Cli
-from tests.live.winrm_clients import (
+from tests.live.wires import needs_rights
+from tests.support.pwsh import needs_pwsh
+from tests.windows.live.winrm_clients import (
     POWER_COMMANDS,
     assert_shadowed,
     endpoint_processes,
@@ -26,8 +28,6 @@ from tests.live.winrm_clients import (
     winrm_lab,
     wsman,
 )
-from tests.live.wires import needs_rights
-from tests.support.pwsh import needs_pwsh
 
 pytestmark = [needs_pwsh, pytest.mark.slow]
 

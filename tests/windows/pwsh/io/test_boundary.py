@@ -5,10 +5,10 @@ import subprocess
 
 import pytest
 
-from cli.pwsh.io.build import MODULES
-from cli.pwsh.io.install import OFFLINE, require_pwsh
+from lab.deploy.pwsh.install import OFFLINE, require_pwsh
 from tests.cli.fake_api import FakeApi, serving
 from tests.support.pwsh import ANSWERED_WITHIN_S, PowerShell, needs_pwsh
+from windows.pwsh.io.build import MODULES
 
 pytestmark = needs_pwsh
 

@@ -13,10 +13,10 @@ import termios
 import pytest
 
 from cli.errors import EXIT_FAILED, EXIT_OK, EXIT_USAGE
-from cli.pwsh.io.build import MODULES
-from cli.pwsh.io.install import OFFLINE, find_pwsh
+from lab.deploy.pwsh.install import OFFLINE, find_pwsh
 from tests.cli.invocation import call
 from tests.support.pwsh import ANSWERED_WITHIN_S, needs_pwsh
+from windows.pwsh.io.build import MODULES
 
 pytestmark = needs_pwsh
 
@@ -37,7 +37,7 @@ def lab(api):
 
 
 def argv(lab, *args):
-    return [sys.executable, "-m", "cli", "shell", "--api", lab.url, *args]
+    return [sys.executable, "-m", "lab", "shell", "--api", lab.url, *args]
 
 
 def test_each_kind_of_object_gets_a_table_even_before_exit(lab):

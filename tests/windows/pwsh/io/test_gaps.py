@@ -10,8 +10,8 @@ from cli.errors import EXIT_INCONCLUSIVE, EXIT_OK
 from protocol.client.gaps import Gap, join_names
 from tests.cli.fake_api import FakeApi, serving
 from tests.cli.invocation import call
-from tests.support.cli.pwsh_gaps import describe_lab
 from tests.support.pwsh import PowerShell, needs_pwsh
+from tests.support.windows.pwsh_gaps import describe_lab
 
 pytestmark = needs_pwsh
 
@@ -183,6 +183,16 @@ def test_strict_lab_refuses_a_restart_with_a_timeout_but_no_wait(strict):
     result = strict.run("Restart-Computer node2 -Timeout 5")
 
     assert [error["code"] for error in result.errors] == ["RestartComputerInvalidParameter"]
+
+
+def test_script_in_folders_named_like_those_of_hvlab_is_the_users(ps, tmp_path):
+    script = tmp_path / "windows/pwsh/own.ps1"
+    script.parent.mkdir(parents=True)
+    script.write_text("1\ntry { Get-Unheard } catch { }\n")
+
+    result = ps.run(f"& '{script}'")
+
+    assert listed(result) == [(2, "missing", "Get-Unheard")]
 
 
 def test_setting_the_code_page_is_no_gap(ps):

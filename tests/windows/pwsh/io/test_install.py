@@ -7,12 +7,19 @@ import sys
 import pytest
 
 from cli.errors import CliError
-from cli.pwsh.io.build import BASE
-from cli.pwsh.io.cache import cache_folder
-from cli.pwsh.io.install import COMPLETE, OFFLINE, NoPowerShell, cached_prefix, find_pwsh, install
-from cli.pwsh.io.launch import prepare
+from lab.deploy.pwsh.cache import cache_folder
+from lab.deploy.pwsh.install import (
+    COMPLETE,
+    OFFLINE,
+    NoPowerShell,
+    cached_prefix,
+    find_pwsh,
+    install,
+)
 from tests.support.needs import skip_without_user_namespaces
 from tests.support.pwsh import needs_pwsh
+from windows.pwsh.io.build import BASE
+from windows.pwsh.io.launch import prepare
 
 
 def program(path, text="#!/bin/sh\n"):
@@ -89,7 +96,7 @@ def test_fallback_cache_must_be_private(tmp_path):
 
 def test_without_a_network_it_says_what_to_install(tmp_path):
     skip_without_user_namespaces()
-    argv = ["unshare", "-rn", sys.executable, "-m", "cli.pwsh.io.install", tmp_path / "prefix"]
+    argv = ["unshare", "-rn", sys.executable, "-m", "lab.deploy.pwsh.install", tmp_path / "prefix"]
 
     done = subprocess.run(argv, env=os.environ, capture_output=True, text=True, check=False)
 

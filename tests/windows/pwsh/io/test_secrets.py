@@ -3,8 +3,8 @@
 import pytest
 
 from tests.cli.fake_api import FakeApi, serving
-from tests.support.cli.pwsh_gaps import describe_lab
 from tests.support.pwsh import PowerShell, needs_pwsh
+from tests.support.windows.pwsh_gaps import describe_lab
 
 pytestmark = needs_pwsh
 

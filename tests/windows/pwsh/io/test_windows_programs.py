@@ -6,9 +6,9 @@ import pytest
 
 from tests.cli.fake_api import FakeApi, serving
 from tests.cli.invocation import call
-from tests.support.cli.pwsh_gaps import describe_lab
 from tests.support.pwsh import PowerShell, needs_pwsh
 from tests.support.stub_windows import StubWindows
+from tests.support.windows.pwsh_gaps import describe_lab
 
 pytestmark = needs_pwsh
 

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from cli.pwsh.io.cache import cache_folder
+from lab.deploy.pwsh.cache import cache_folder
 from tests.live.cli import ROOT, Cli
 from tests.support.pwsh import needs_pwsh
 from tests.support.without_tracing import ERROR, JUMP_IF_EQUAL, LOAD, RETURN

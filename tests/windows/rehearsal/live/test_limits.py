@@ -4,11 +4,11 @@ import pytest
 
 from lab.deploy.cluster import make_topology
 from lab.process.home import Home
-from lab.windows.rehearsal.labs import new_cluster, prepare_machine
-from lab.windows.rehearsal.script_process import OUTPUT_BYTES_MAX
-from lab.windows.rehearsal.subject import load_program, load_script
-from lab.windows.rehearsal.trial import Setup, run_on
 from tests.support.pwsh import needs_pwsh
+from windows.rehearsal.labs import new_cluster, prepare_machine
+from windows.rehearsal.script_process import OUTPUT_BYTES_MAX
+from windows.rehearsal.subject import load_program, load_script
+from windows.rehearsal.trial import Setup, run_on
 
 
 @needs_pwsh

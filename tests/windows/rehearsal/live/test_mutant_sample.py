@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.lab.windows.rehearsal.mutation.rehearsing import rehearse
 from tests.support.pwsh import needs_pwsh
+from tests.windows.rehearsal.mutation.rehearsing import rehearse
 
 pytestmark = needs_pwsh
 

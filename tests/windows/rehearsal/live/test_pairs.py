@@ -9,13 +9,9 @@ import yaml
 
 from lab.process.home import Home
 from lab.topology.topology import parse_topology
-from lab.windows.rehearsal.judge import judge_clean
-from lab.windows.rehearsal.rehearsal import Rehearsal
-from lab.windows.rehearsal.results import Results
-from lab.windows.rehearsal.subject import load_program, load_script
-from lab.windows.rehearsal.trial import Setup
 from protocol.windows.personalities import Personality
-from tests.lab.windows.rehearsal.stored_runs import (
+from tests.support.pwsh import needs_pwsh
+from tests.windows.rehearsal.stored_runs import (
     PAIRS,
     Runs,
     case_of,
@@ -23,7 +19,11 @@ from tests.lab.windows.rehearsal.stored_runs import (
     findings_of,
     store,
 )
-from tests.support.pwsh import needs_pwsh
+from windows.rehearsal.judge import judge_clean
+from windows.rehearsal.rehearsal import Rehearsal
+from windows.rehearsal.results import Results
+from windows.rehearsal.subject import load_program, load_script
+from windows.rehearsal.trial import Setup
 
 pytestmark = needs_pwsh
 

@@ -15,13 +15,13 @@ from lab.common.polling import until
 from lab.process.home import Home
 from lab.process.procfs import descendants
 from lab.topology.topology import parse_topology
-from lab.windows.rehearsal.labs import SLOW_IN_USE_BYTES, new_cluster, shortened
-from lab.windows.rehearsal.observer import ClusterObserver
-from lab.windows.rehearsal.run import Run
-from lab.windows.rehearsal.setup_file import load_setup_file
-from lab.windows.rehearsal.template import Template
 from tests.live.cli import ROOT, Cli
 from tests.support.pwsh import needs_pwsh
+from windows.rehearsal.labs import SLOW_IN_USE_BYTES, new_cluster, shortened
+from windows.rehearsal.observer import ClusterObserver
+from windows.rehearsal.run import Run
+from windows.rehearsal.setup_file import load_setup_file
+from windows.rehearsal.template import Template
 
 WITHIN_S = 600
 BAD = ("error", "critical")

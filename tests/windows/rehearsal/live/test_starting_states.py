@@ -8,17 +8,17 @@ from cli.errors import RequestRefused
 from lab.common.polling import until
 from lab.process.home import Home
 from lab.topology.topology import parse_topology
-from lab.windows.rehearsal.faults.injector import Injector
-from lab.windows.rehearsal.faults.starting_states import (
+from windows.rehearsal.faults.injector import Injector
+from windows.rehearsal.faults.starting_states import (
     NoRoom,
     NoShutdown,
     VmOff,
     VmPinned,
     WitnessFailed,
 )
-from lab.windows.rehearsal.faults.storage import VolumeFull
-from lab.windows.rehearsal.labs import new_cluster
-from lab.windows.rehearsal.observer import ClusterObserver
+from windows.rehearsal.faults.storage import VolumeFull
+from windows.rehearsal.labs import new_cluster
+from windows.rehearsal.observer import ClusterObserver
 
 WITHIN_S = 120
 TOPOLOGY = """

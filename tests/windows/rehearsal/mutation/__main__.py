@@ -6,9 +6,9 @@ import sys
 import time
 from pathlib import Path
 
-from tests.lab.windows.rehearsal.mutation.corpus import TEXTS
-from tests.lab.windows.rehearsal.mutation.rehearsing import rehearse
-from tests.lab.windows.rehearsal.mutation.score import describe, label_of, meets_targets
+from tests.windows.rehearsal.mutation.corpus import TEXTS
+from tests.windows.rehearsal.mutation.rehearsing import rehearse
+from tests.windows.rehearsal.mutation.score import describe, label_of, meets_targets
 
 
 def main() -> int:

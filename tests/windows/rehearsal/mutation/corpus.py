@@ -4,7 +4,7 @@ from pathlib import Path
 
 import yaml
 
-from tests.lab.windows.rehearsal.mutation.mutants import derive_mutants
+from tests.windows.rehearsal.mutation.mutants import derive_mutants
 
 SCRIPTS = Path(__file__).with_name("scripts")
 """NAME.ps1 is a careful script, NAME.yaml its topology, and NAME.setup.ps1 its set-up file."""

@@ -7,7 +7,7 @@ import sys
 from pathlib import Path
 
 from lab.verify.scenarios.results import EXIT_CODES
-from tests.lab.windows.rehearsal.mutation.corpus import SCRIPTS, TEXTS
+from tests.windows.rehearsal.mutation.corpus import SCRIPTS, TEXTS
 
 CONFIRMED_FINDING = re.compile(r"\[(\d+)/(\d+)\] \S+: (outage|data-loss|false-success|hang)\b")
 VERDICTS = {code: verdict.value for verdict, code in EXIT_CODES.items()}

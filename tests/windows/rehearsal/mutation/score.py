@@ -3,7 +3,7 @@
 from collections import Counter
 from collections.abc import Mapping
 
-from tests.lab.windows.rehearsal.mutation.corpus import LABELS
+from tests.windows.rehearsal.mutation.corpus import LABELS
 
 FOUND_PERCENT_MIN = 90
 FALSE_PERCENT_MAX = 5

@@ -2,9 +2,9 @@
 
 import pytest
 
-from tests.lab.windows.rehearsal.mutation.corpus import CAREFUL, LABELS, MUTANTS
-from tests.lab.windows.rehearsal.mutation.mutants import derive_mutants
-from tests.lab.windows.rehearsal.mutation.score import meets_targets
+from tests.windows.rehearsal.mutation.corpus import CAREFUL, LABELS, MUTANTS
+from tests.windows.rehearsal.mutation.mutants import derive_mutants
+from tests.windows.rehearsal.mutation.score import meets_targets
 
 SCRIPT = """\
 try {

@@ -8,10 +8,10 @@ from lab.deploy.cluster import ANY_PORT
 from lab.process.home import Home
 from lab.topology.topology import load_topology
 from lab.verify.scenarios.execution import check_expectations, run_live, run_simulated
-from lab.windows.whatif.answers import TIME_MARGIN, TIME_MARGIN_S, answer_cases
-from lab.windows.whatif.cases import cases_of
+from windows.whatif.answers import TIME_MARGIN, TIME_MARGIN_S, answer_cases
+from windows.whatif.cases import cases_of
 
-OFFICE = Path(__file__).parents[3] / "docs/examples/whatif/office.yaml"
+OFFICE = Path(__file__).parents[4] / "docs/examples/whatif/office.yaml"
 
 
 def test_failover_moves_the_same_vms_and_leaves_the_same_one_down(tmp_path, failure_logs):

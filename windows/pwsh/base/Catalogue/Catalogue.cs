@@ -2,7 +2,7 @@ using System.IO;
 
 namespace Hvlab;
 
-/// <summary>What Windows has, and its state in hvlab: the files of cli/pwsh/catalogue. A part is read on first use.</summary>
+/// <summary>What Windows has, and its state in hvlab: the files of windows/pwsh/catalogue. A part is read on first use.</summary>
 public static class Catalogue
 {
     /// <summary>The parts from which a module of that name is declared.</summary>

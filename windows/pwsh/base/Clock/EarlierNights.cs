@@ -5,7 +5,7 @@ namespace Hvlab;
 /// <summary>Dates what a script has made in the earlier nights of a rehearsal, in which its clock was behind.</summary>
 public static class EarlierNights
 {
-    /// <summary>Oldest first. lab/windows/rehearsal/history.py writes the file between two runs.</summary>
+    /// <summary>Oldest first. windows/rehearsal/history.py writes the file between two runs.</summary>
     static readonly JsonArray nights = Read();
 
     /// <summary>Convert a Unix time that the cluster has recorded.</summary>

@@ -5,7 +5,7 @@ using System.Threading;
 namespace Hvlab;
 
 /// <summary>The time as a script sees it. In a rehearsal it is ahead of the real time by all the waiting that was skipped.</summary>
-/// <remarks>All pwsh processes of a lab share it in a file. lab/windows/rehearsal/clock.py creates the file and describes its fields.</remarks>
+/// <remarks>All pwsh processes of a lab share it in a file. windows/rehearsal/clock.py creates the file and describes its fields.</remarks>
 public static class ScriptClock
 {
     const int SkippedS = 0, Sleeps = 8, AddedS = 16, RestSince = 24, RestSeenAt = 32, SkippedMaxS = 40, SleptS = 48;

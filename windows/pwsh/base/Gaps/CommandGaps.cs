@@ -8,7 +8,7 @@ public static class CommandGaps
     /// <summary>Windows has these programs too, or administrators install them there. Clear-Host runs `clear`.</summary>
     static readonly string[] PortablePrograms = ["clear", "curl", "git", "hvlab", "ping", "pwsh", "python", "python3", "scp", "sftp", "ssh", "ssh-keygen", "tar"];
 
-    /// <summary>For a program that the node's cmd.exe does not find. cli/pwsh/command_line.py calls this.</summary>
+    /// <summary>For a program that the node's cmd.exe does not find. windows/pwsh/command_line.py calls this.</summary>
     public static void RecordUnknown(string name) => Gaps.Record(OfUnknown(name));
 
     internal static bool IsStandIn(CommandInfo command) => (command as CmdletInfo)?.ImplementingType == typeof(Windows.AbsentCommand);

@@ -77,7 +77,7 @@ public static class Gaps
     /// <summary>Pester, for one, probes the registry and many commands for itself. But it also passes on calls that it does not mock.</summary>
     internal static bool IsToolingAtWork() =>
         ScriptPlace.Frames.FirstOrDefault()?.Position is { } statement && ScriptPlace.IsTooling(statement)
-        && !statement.File.Contains("/cli/pwsh/modules/") && Internals.RunningCommand() is not HvlabCmdlet;
+        && !statement.File.Contains("/windows/pwsh/modules/") && Internals.RunningCommand() is not HvlabCmdlet;
 
     /// <summary>Ansible's setup module reads all that a host may have before each play, whether or not the play uses it.
     /// win_reboot deletes a key of Windows, and takes its return for the end of the boot.</summary>

@@ -31,8 +31,16 @@ public sealed record ScriptPlace(string Script, int Line)
     internal static bool IsTooling(IScriptExtent extent) => extent?.File is { } file && IsTooling(file);
 
     internal static bool IsTooling(string file) =>
-        file.Contains("/cli/pwsh/") || file.Contains("/Pester/") || file.EndsWith("/Pester.psm1", StringComparison.Ordinal)
+        IsInHvlab(file) || file.Contains("/Pester/") || file.EndsWith("/Pester.psm1", StringComparison.Ordinal)
         || file.StartsWith(AppContext.BaseDirectory, StringComparison.Ordinal) || file.StartsWith(Modules.Cache, StringComparison.Ordinal);
+
+    /// <summary>A user's project can have folders of the same names, but not hvlab's loader in them.</summary>
+    static bool IsInHvlab(string file)
+    {
+        const string package = "/windows/pwsh/";
+        var at = file.LastIndexOf(package, StringComparison.Ordinal);
+        return at >= 0 && System.IO.File.Exists(file[..(at + package.Length)] + "base/LoadBase.ps1");
+    }
 
     internal static bool HasFile(IScriptExtent extent) => !string.IsNullOrEmpty(extent?.File);
 

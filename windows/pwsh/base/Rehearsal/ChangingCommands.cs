@@ -7,7 +7,7 @@ namespace Hvlab.Rehearsal;
 
 /// <summary>Finds the commands that change a lab in a script's text, and records which of them a run reaches.</summary>
 /// <remarks>
-/// lab/windows/rehearsal/outline.py compares the two. The call log already has the calls of hvlab's cmdlets.
+/// windows/rehearsal/outline.py compares the two. The call log already has the calls of hvlab's cmdlets.
 /// </remarks>
 static class ChangingCommands
 {

@@ -5,7 +5,7 @@ using Hvlab.Windows;
 namespace Hvlab.Rehearsal;
 
 /// <summary>In a rehearsal, a host outside the lab has every share that a script names, at first empty.</summary>
-/// <remarks>Backups and logs go to such a server. lab/windows/rehearsal/exports.py knows the folder too.</remarks>
+/// <remarks>Backups and logs go to such a server. windows/rehearsal/exports.py knows the folder too.</remarks>
 static class FileServers
 {
     /// <summary>In what all nodes share. It holds a folder for each host, and in that one for each share.</summary>

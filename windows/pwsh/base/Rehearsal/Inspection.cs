@@ -4,7 +4,7 @@ using Hvlab.Check;
 
 namespace Hvlab.Rehearsal;
 
-/// <summary>Answers the questions of lab/windows/rehearsal/inspection.py.</summary>
+/// <summary>Answers the questions of windows/rehearsal/inspection.py.</summary>
 static class Inspection
 {
     /// <summary>Print the script's outline, the files that it loads, and what the stub files define.</summary>

@@ -19,7 +19,7 @@ sealed record Stub(string Kind, string Name)
 /// <summary>The functions of the files of `hvlab rehearse --stubs`. Each replaces all commands of its name.</summary>
 /// <remarks>
 /// A runspace loads the files when it first looks for one of their commands, into a module of their own. So their
-/// variables cannot collide with the script's. lab/windows/rehearsal/stubs.py sets the variable.
+/// variables cannot collide with the script's. windows/rehearsal/stubs.py sets the variable.
 /// </remarks>
 sealed class Stubs
 {

@@ -2,7 +2,7 @@ using System.IO;
 
 namespace Hvlab.Shell;
 
-/// <summary>What `hvlab shell` is to run. cli/pwsh/io/shell.py writes it to the descriptor that HVLAB_REQUEST names.</summary>
+/// <summary>What `hvlab shell` is to run. windows/pwsh/io/shell.py writes it to the descriptor that HVLAB_REQUEST names.</summary>
 /// <param name="Mode">"script", "unattended" (a script with the exit code of powershell.exe -File), "stdin" (statement by statement),
 /// "check" (run nothing), "inspect" and "find-missing" (see Rehearsal/Inspection.cs), or "serve" (one JSON string a line, each answered in JSON).</param>
 /// <param name="File">The path that the text was read from, or null.</param>

@@ -2,7 +2,7 @@ using System.IO;
 
 namespace Hvlab.Windows;
 
-/// <summary>A node's CredSSP roles. They are files on its drive, where lab/winrm/io/node.py finds them too.</summary>
+/// <summary>A node's CredSSP roles. They are files on its drive, where windows/winrm/io/node.py finds them too.</summary>
 public sealed class CredSsp(string node)
 {
     readonly NodeRecords<string> targets = new(node, "CredSSP");

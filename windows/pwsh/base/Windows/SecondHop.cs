@@ -6,7 +6,7 @@ namespace Hvlab.Windows;
 /// <summary>A remote session has no credentials with which to reach a further computer, unless CredSSP has delegated them.</summary>
 public static class SecondHop
 {
-    /// <summary>How the session was authenticated. It is not set at a node's console. lab/winrm/io/shells.py sets it too.</summary>
+    /// <summary>How the session was authenticated. It is not set at a node's console. windows/winrm/io/shells.py sets it too.</summary>
     internal const string LogonVariable = "HVLAB_LOGON";
 
     const string NetworkLogon = "network", DelegatedLogon = "credssp";

@@ -5,7 +5,7 @@ using System.Text.RegularExpressions;
 namespace Hvlab.Windows;
 
 /// <summary>Stands in for `winrm get` and `winrm set`, for the two settings that admit plain text.</summary>
-/// <remarks>A setting is true while its file is on the node's drive, where lab/winrm/io/node.py finds it.</remarks>
+/// <remarks>A setting is true while its file is on the node's drive, where windows/winrm/io/node.py finds it.</remarks>
 public static class WinRmProgram
 {
     static readonly Dictionary<string, (string Title, string Setting)> Resources = new(StringComparer.OrdinalIgnoreCase)

@@ -7,7 +7,7 @@
     PowerShellVersion = '7.4'
     FormatsToProcess = 'FailoverClusters.Format.ps1xml'
     FunctionsToExport = @()
-    # make docs derives these lists from cli/pwsh/catalogue.
+    # make docs derives these lists from windows/pwsh/catalogue.
     AliasesToExport = @(
         'Add-VMToCluster', 'Remove-VMFromCluster'
     )

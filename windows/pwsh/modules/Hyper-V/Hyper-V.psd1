@@ -5,7 +5,7 @@
     Description = 'The Hyper-V cmdlets for the VMs of an hvlab cluster.'
     FormatsToProcess = 'Hyper-V.Format.ps1xml'
     FunctionsToExport = @()
-    # make docs derives these lists from cli/pwsh/catalogue.
+    # make docs derives these lists from windows/pwsh/catalogue.
     AliasesToExport = @(
         'Add-VMAssignableDevice', 'Add-VMRemoteFx3dVideoAdapter', 'Enable-VMTPM', 'Export-VMCheckpoint',
         'Get-VMCheckpoint', 'Get-VMReplicationServer', 'Get-VMResourcePool', 'New-VMSan', 'Remove-VMCheckpoint',

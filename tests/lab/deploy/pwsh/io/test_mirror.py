@@ -12,7 +12,7 @@ import threading
 
 import pytest
 
-from cli.pwsh.io.install import MIRROR_VARIABLE, PROGRAM, VERSION, NoPowerShell, install
+from lab.deploy.pwsh.install import MIRROR_VARIABLE, PROGRAM, VERSION, NoPowerShell, install
 
 CONTENT = b"#!/bin/sh\n"
 AUTHORIZATION = f"Basic {base64.b64encode(b'me:s3cr@t').decode()}"

@@ -1,0 +1,1 @@
+"""The commands of the Windows tools. `lab/commands/program.py` loads each by its name."""
