@@ -178,7 +178,7 @@ def test_rows_of_steps_power_offs_and_overlapping_rounds_are_read(release, relea
     check_rows(store, "renamed", set(VMS_RENAMED), {"disk", "vhd"})
 
 
-@pytest.mark.parametrize(("commit", "version"), [("6ce80739", 2)])
+@pytest.mark.parametrize(("commit", "version"), [("6ce80739", 2), ("68282bdf", 3)])
 def test_rows_of_each_later_version_are_read(tmp_path, commit, version):
     backup = unpack_files(tmp_path, "backup.sqlite", release=commit) / "backup.sqlite"
 
