@@ -79,7 +79,7 @@ def draw(series: Sequence[Series], x_axis: Axis, y_axis: Axis) -> str:
         label_y += names_width // 2
         left = max(left, round(0.8 * names_width))
     return render(
-        "report/chart.svg",
+        "lab/report/chart.svg",
         series=series,
         legend=legend,
         x_axis=x_axis,

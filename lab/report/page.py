@@ -155,6 +155,6 @@ def as_rich(table: Table) -> rich.table.Table:
     return shown
 
 
-def render_page(page: Page, template: str = "report/page.html", **values: object) -> str:
+def render_page(page: Page, template: str = "lab/report/page.html", **values: object) -> str:
     """Return the HTML document. Another `template` fills the blocks of this one from `values`."""
     return render(template, page=page, **values)

@@ -1,11 +1,11 @@
-"""Render the HTML templates that lie beside the modules of `lab`."""
-
-from pathlib import Path
+"""Render the HTML templates that lie beside their modules."""
 
 import jinja2
 
+from protocol.io.packages import ROOT
+
 _ENVIRONMENT = jinja2.Environment(
-    loader=jinja2.FileSystemLoader(Path(__file__).parent.parent),
+    loader=jinja2.FileSystemLoader(ROOT),
     autoescape=True,
     undefined=jinja2.StrictUndefined,
     trim_blocks=True,
@@ -15,5 +15,5 @@ _ENVIRONMENT = jinja2.Environment(
 
 
 def render(template: str, **values: object) -> str:
-    """Render `template`, a path relative to `lab/`. Values are HTML-escaped."""
+    """Render `template`, a path that starts with its package. Values are HTML-escaped."""
     return _ENVIRONMENT.get_template(template).render(values)

@@ -106,7 +106,7 @@ def render_lanes(lanes: Iterable[Lane], duration_s: float) -> str:
         unlabelled = [replace(bar, text="") if bar in called_out else bar for bar in bars]
         drawn.append((name, unlabelled, callouts))
     return render(
-        "report/time_line.html",
+        "lab/report/time_line.html",
         duration_s=duration_s,
         ticks_s=round_ticks(duration_s),
         lanes=drawn,
