@@ -721,6 +721,11 @@ class Timing:
         return self.grant_s + 2 * self.delay_s
 
 
+def node_of_incarnation(incarnation: Incarnation) -> NodeName:
+    """Return the node's name, with which an incarnation begins."""
+    return NodeName(incarnation.rpartition("-")[0])
+
+
 def boot_of(incarnation: Incarnation) -> Incarnation:
     """Return the agent's first incarnation, which identifies one start of its node."""
     return Incarnation(re.sub(r"\.[0-9a-f]+$", "", incarnation))

@@ -25,6 +25,7 @@ from protocol.names import (
     VmName,
     VolumeName,
     VoteConfig,
+    node_of_incarnation,
 )
 from protocol.naming import escape_controls, file_name, witness_phrase
 from protocol.units import exact_size, format_duration, format_size, plural
@@ -965,10 +966,16 @@ def disk_moving(disk: str, volume: VolumeName, node: NodeName, why: str) -> LogE
     return LogEntry(EventId.DISK_MOVING, "info", text, node)
 
 
+def nodes_phrase(incarnations: Iterable[Incarnation]) -> str:
+    """Name the nodes of these incarnations, whose ids mean nothing to a reader."""
+    nodes = sorted(set(map(node_of_incarnation, incarnations)))
+    return f"{'node' if len(nodes) == 1 else 'nodes'} {', '.join(nodes)}"
+
+
 def disk_fenced(disk: str, incarnations: tuple[Incarnation, ...]) -> LogEntry:
     text = (
-        f"Fenced {', '.join(incarnations)} from {disk}: the reservation keys were removed, which "
-        "blocks further writes."
+        f"Fenced {nodes_phrase(incarnations)} from {disk}: the old reservation keys were removed, "
+        "which blocks further writes."
     )
     return LogEntry(EventId.DISK_FENCED, "warning", text)
 
@@ -977,9 +984,9 @@ def fencing_overridden(
     disk: str, volume: VolumeName, incarnations: tuple[Incarnation, ...]
 ) -> LogEntry:
     text = (
-        f"Fencing of {_disk_label(disk, volume)} was skipped: an operator confirmed that the "
-        f"nodes of {', '.join(incarnations)} are powered off. Their keys were not removed; if one "
-        "of them still writes, data will be corrupted."
+        f"Fencing of {_disk_label(disk, volume)} was skipped: an operator confirmed the "
+        f"power-off of {nodes_phrase(incarnations)}. The keys were not removed; if such a node "
+        "still writes, data will be corrupted."
     )
     return LogEntry(EventId.FENCING_OVERRIDDEN, "critical", text)
 

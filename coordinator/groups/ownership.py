@@ -135,9 +135,12 @@ def explain_unplaced(state: CoreState, vm: VmRow) -> Unplaced:
         (cause,) = candidates.explain([node])
         subject = "it" if vm.spec.saved is None else "its saved state"
         why = f"{subject} is not on shared storage" if vm.clustered else "it is not clustered"
+        is_joining = node in state.cache.nodes and state.node_state(node) is NodeState.JOINING
+        obstacle = "is not Up yet" if is_joining else cause.obstacle.reason
         return Unplaced(
-            f"{why}, so only node {node} can run it, and that node {cause.obstacle.reason}",
+            f"{why}, so only node {node} can run it, and that node {obstacle}",
             cause,
+            WaitKind.NORMAL if is_joining else WaitKind.FAILURE,
         )
     if waits.are_nodes_joining(state):
         return Unplaced("no node is Up yet", kind=WaitKind.NORMAL)

@@ -4,6 +4,7 @@ import math
 from dataclasses import replace
 
 from coordinator.connectivity.agents import Agent
+from coordinator.eventlog.entries import nodes_phrase
 from coordinator.eventlog.reconciliation import missing_disk_remedy
 from coordinator.preconditions import (
     check_no_disk_job,
@@ -211,7 +212,7 @@ def volume_blocker(state: CoreState, spec: VmSpec, aside: str = ", where it has 
         if row.offline and not group_disks.is_dedicated(row):
             return f"{volume}{aside} is offline until {row.name} is started"
         if unfenced := fencing.pending_fences(state, row):
-            names = ", ".join(incarnation.incarnation for incarnation in unfenced)
+            names = nodes_phrase(target.incarnation for target in unfenced)
             return f"{names} may still write to {volume}, because fencing has not completed"
         if not row.is_served and not group_disks.is_dedicated(row):
             detail = f": {row.reason}" if row.reason else ""

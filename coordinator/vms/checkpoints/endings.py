@@ -152,7 +152,8 @@ class RecordJobEnded(InternalPlan):
             job.kind is JobKind.DELETE and after.revision == job.number
         ):
             if self.report.reason:
-                log_entries.append(entries.merge_failed(old.name, self.report.reason))
+                if job.kind is JobKind.DELETE or _has_merge_work(before) or _has_merge_work(after):
+                    log_entries.append(entries.merge_failed(old.name, self.report.reason))
             elif len(after.layers) < len(before.layers) and not new.checkpoints.needs_cleanup:
                 log_entries.append(entries.merged(old.name))
         return log_entries
@@ -184,16 +185,21 @@ class AbandonJob(InternalPlan):
             is_stale=bool(vm.spec.home),
             failure=reason if vm.spec.home else "",
         )
-        log_entry = (
-            entries.merge_failed(vm.name, reason)
-            if is_merge
-            else entries.job_ended(vm.name, job, ended)
-        )
+        log_entries = []
+        if not is_merge:
+            log_entries.append(entries.job_ended(vm.name, job, ended))
+        elif _has_merge_work(held.tree):
+            log_entries.append(entries.merge_failed(vm.name, reason))
         write_set = workers.write(core_state, replace(vm, checkpoints=closed))
-        return replace(write_set, log_entries=(log_entry,))
+        return replace(write_set, log_entries=tuple(log_entries))
 
     def follow_up(self, state: CoreState, vms: VmControl) -> None:
         vms.reconcile_vm(self.vm)
+
+
+def _has_merge_work(tree: Tree) -> bool:
+    """A MERGE job may have nothing to merge, and only read the tree again after a failed job."""
+    return bool(tree.discarded or (tree.layers and tree.next_cleanup()))
 
 
 def _prepared(vm: VmRow, job: Job, worker: Worker) -> VmRow:

@@ -70,6 +70,16 @@ def no_life_may_own() -> list[PlanHarness]:
     return [restarted, entering, leaving, unwelcomed, paused]
 
 
+@pytest.mark.parametrize(("index", "event"), [(0, 9045), (3, 1205)], ids=["joining", "down"])
+def test_vm_without_a_role_logs_no_error_while_its_node_joins(index: int, event: int) -> None:
+    harness = no_life_may_own()[index]
+    harness.vm(live=False, owner_incarnation=None, clustered=False)
+
+    write_set = harness.write_set_of(PlaceVm(SQL))
+
+    assert [entry.id for entry in write_set.log_entries] == [event]
+
+
 @pytest.mark.parametrize(
     ("index", "code", "reason"),
     [

@@ -89,9 +89,7 @@ class Connection:
     async def _attach(self, hello: messages.Attach) -> None:
         driver = self._server.find(hello.disk)
         denied = (
-            f"This node does not own disk {hello.disk}."
-            if driver is None
-            else driver.check_attach(hello)
+            "This node does not own the disk." if driver is None else driver.check_attach(hello)
         )
         if driver is None or denied:
             self._send(messages.Failed(0, "not-owner", denied, True))

@@ -269,8 +269,8 @@ class IscsiLun:
 
     def _no_path_reason(self) -> str:
         if self.paths_up:
-            return f"no path to disk {self.disk} is registered and admitted"
-        return f"no path to disk {self.disk} is up: {self._pool.down_reason}"
+            return "no path to the disk is registered and admitted"
+        return f"no path to the disk is up: {self._pool.down_reason}"
 
     async def _execute(self, path: int, task: Task) -> Completion:
         """Send the command once on this path. Raises `Unanswered`."""
@@ -356,7 +356,7 @@ class IscsiLun:
             if victim is not None and victim not in keys:
                 return
             if victim is None:
-                raise MediumError(f"another initiator holds the reservation of disk {self.disk}")
+                raise MediumError("another initiator holds the disk's reservation")
         raise PathLost("a reservation command did not complete despite retries")
 
     async def _read_keys(self, path: int) -> tuple[int, ...]:

@@ -63,11 +63,11 @@ def test_vm_without_volume_files_has_no_storage_requirements() -> None:
         ({"volume": VolumeName("Data")}, "there is no shared volume Volume1"),
         (
             {"registrants": (Registrant(incarnation_of("b", 9), 1),)},
-            "b-9 may still write to Volume1",
+            "node b may still write to Volume1",
         ),
         (
             {"registrants": (Registrant(incarnation_of("b"), 1, 2),)},
-            "b-1 may still write to Volume1",
+            "node b may still write to Volume1",
         ),
     ],
 )

@@ -161,6 +161,18 @@ def test_2008r2_merges_once_the_vm_is_off_and_a_start_interrupts_that(cluster):
     assert cluster.vm.live
 
 
+def test_tree_that_cannot_be_read_after_a_failed_job_is_no_failed_merge(cluster):
+    cluster.ask(CreateCheckpoint(SQL, "two"))
+    cluster.tree = None
+    cluster.reply("its disk is not responding")
+    assert cluster.vm.checkpoints.job.kind is JobKind.MERGE
+
+    cluster.reply("the volume has no owner")
+
+    assert cluster.vm.checkpoints.failure == "the volume has no owner"
+    assert 19100 not in cluster.world.events()
+
+
 def test_failed_merge_is_logged_and_tried_again_later(cluster):
     cluster.finish(DeleteCheckpoints(SQL, "one"))
     cluster.ask(StopVm(SQL))

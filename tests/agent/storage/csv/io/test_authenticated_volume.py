@@ -42,7 +42,7 @@ async def attach(client, server):
 async def test_requests_and_replies_pass_with_the_same_secret():
     reason, asked = await attach(LoggingAuth("client"), LoggingAuth("server"))
 
-    assert "does not own disk" in reason
+    assert "does not own the disk" in reason
     assert set(asked) == {"disk"}
 
 
