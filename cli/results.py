@@ -9,6 +9,7 @@ from typing import Any
 from cli.errors import EXIT_OK, CliError, RequestRefused, error_json
 from cli.session import Data, Renderables, Session
 from cli.waiting import get_after_request
+from protocol.event_ids import EventId
 
 PAGE_EVENTS = 1000
 MEMORY_LOST = "memory-lost"
@@ -47,6 +48,12 @@ async def read_given_up(
                 rows_by_vm[vm] = {"vm": vm, "memory": outcome, "reason": event["text"]}
         after = events[-1]["index"] if len(events) == PAGE_EVENTS else None
     return [rows_by_vm[vm] for vm in sorted(rows_by_vm)]
+
+
+async def read_save_failure(get: Callable[..., Awaitable[Any]], vm: str, after: int = 0) -> str:
+    """Return the cluster's sentence on a save that has failed since event `after`, or ""."""
+    events = await get("/log", group=vm, id=int(EventId.SAVE_FAILED), limit=1)
+    return str(events[-1]["text"]) if events and events[-1]["index"] > after else ""
 
 
 def loss_error(rows: list[Data]) -> OperationFailed | None:

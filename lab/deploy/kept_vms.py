@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING
 from cli.errors import CliError, NoRoomToSave, RequestRefused
 from cli.io.client import Client
 from cli.paths import path
+from cli.results import read_save_failure
 from cli.save_room import has_memory, has_mostly_zeros, require_room
 from lab.common.errors import CannotSave, LabError
 from lab.common.polling import Poll
@@ -298,7 +299,10 @@ async def _save(guest: _Guest) -> str:
         return "" if is_off else str(refusal).rstrip(".")
     # A failed save sets the desired state to on again.
     row = await guest.wait(lambda now: not has_memory(now) or now["wish"] == "on", SAVE_TIMEOUT_S)
-    return "" if row["power_state"] == "Saved" else "the save failed: see hvlab events"
+    if row["power_state"] == "Saved":
+        return ""
+    failure = await read_save_failure(guest.cluster.get, guest.name) if row["wish"] == "on" else ""
+    return failure.rstrip(".") or "the save failed: see hvlab events"
 
 
 async def _shut_down(guest: _Guest, reason: str, may_refuse: bool) -> str:

@@ -7,7 +7,7 @@ import typer
 from cli.command import api_command
 from cli.errors import EXIT_OK
 from cli.paths import path
-from cli.results import watch_memory
+from cli.results import read_save_failure, watch_memory
 from cli.session import NoWait, Session, examples
 from cli.waiting import VmFailed, transfers_memory, wait_for_row
 
@@ -26,7 +26,7 @@ async def save(session: Session, name: Name, no_wait: NoWait = False) -> int:
     The file is in the VM's folder on its volume, where every node can read it. A VM without a
     volume is saved on its node and resumes there. Clients wait or time out while the VM is saved.
     """
-    async with watch_memory(session, no_wait, group=name):
+    async with watch_memory(session, no_wait, group=name) as watch:
         row: Vm = await session.api.post(path("vms", name, "save"))
         if not no_wait:
             row = await wait_for_row(
@@ -38,6 +38,9 @@ async def save(session: Session, name: Name, no_wait: NoWait = False) -> int:
                 is_working=lambda now: transfers_memory(session, now),
             )
             if row["wish"] == "on" or not row["saved"]:
+                failure = await read_save_failure(session.api.get, name, watch.after or 0)
+                if failure and not await watch.given_up():  # else the watch adds that sentence
+                    raise VmFailed(failure)
                 state = "still running" if row["state"] == "Online" else row["state"]
                 raise VmFailed(f"{name} is not saved and is {state}: see hvlab events")
     outcome = "was saved" if row["saved"] else "is being saved"

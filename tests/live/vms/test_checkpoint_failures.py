@@ -68,6 +68,8 @@ def test_full_volume_leaves_guest_saved_state_and_checkpoints(lab):
     assert run(lab, "checkpoint apply full two", fails=True)["error"]["code"] == "checkpoint-failed"
     vm = run(lab, "vm show full")
     assert (vm["power_state"], vm["epoch"]) == ("Running", epoch)
+    refusal = run(lab, "vm save full", fails=True)["error"]["message"]
+    assert "was not saved and keeps running on its node: " in refusal
 
     run(lab, "vhd delete Volume1/filler.vhd --force")
     run(lab, "checkpoint apply full two")

@@ -53,11 +53,18 @@ static class Power
         Await(operation, vm, wanted, $"{action}-failed");
     }
 
+    const int SaveFailedEvent = 9035;
+
     public static void Save(Operation operation, VirtualMachine vm) => KeepingMemory(vm, () =>
     {
         if (VirtualMachine.StateOf(vm.Refresh()) == VMState.Saved) operation.Warn(AlreadyThere);
         else Request(vm, "save", null);
-        Await(operation, vm, VMState.Saved, "save-failed");
+        try { Await(operation, vm, VMState.Saved, "save-failed"); }
+        catch (HvlabException error) when (error.Code == "save-failed" && vm.Row.Str("wish") == "on")
+        {
+            var reason = vm.Api.List($"/log?group={vm.CurrentName}&id={SaveFailedEvent}&limit=1").LastOrDefault().Str("text");
+            throw new HvlabException(error.Code, reason ?? error.Message, error.Category, vm);
+        }
     });
 
     static void KeepingMemory(VirtualMachine vm, Action change) =>
