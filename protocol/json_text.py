@@ -7,13 +7,15 @@ from collections import Counter
 from typing import Any
 
 DEPTH_MAX = 32
+DIGITS_MAX = 300
 
 
 def parse_json(text: str) -> Any:
     """Like `json.loads`, but every problem is a `ValueError`, and a repeated key is one."""
     if is_too_deep(text):
         raise ValueError(f"nested too deeply: the limit is {DEPTH_MAX} levels")
-    return json.loads(text.removeprefix("\ufeff"), object_pairs_hook=_unique_keys)
+    text = text.removeprefix("\ufeff")
+    return json.loads(text, object_pairs_hook=_unique_keys, parse_int=_parse_integer)
 
 
 def is_too_deep(text: str) -> bool:
@@ -23,6 +25,13 @@ def is_too_deep(text: str) -> bool:
     outside_strings = re.sub(r'"(?:[^"\\]|\\.)*+"?', "", text)
     steps = (1 if char in "[{" else -1 for char in outside_strings if char in "[]{}")
     return any(depth > DEPTH_MAX for depth in itertools.accumulate(steps))
+
+
+def _parse_integer(digits: str) -> int:
+    """Python refuses a long one too, but with advice for programmers."""
+    if len(digits) > DIGITS_MAX:
+        raise ValueError(f"a number has {len(digits):,} digits, and the limit is {DIGITS_MAX}")
+    return int(digits)
 
 
 def _unique_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:

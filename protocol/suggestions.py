@@ -34,3 +34,9 @@ def unknown_name_message(kind: str, name: str, known: Iterable[str], fallback_hi
     near = closest_match(name, known)
     hint = f"did you mean {near!r}?" if near else f"{fallback_hint}."
     return f"There is no {kind} {name!r}: {hint}"
+
+
+def abridged(message: str, chars_max: int = 1000) -> str:
+    """Cut the middle out of a message that quotes a long input. Its cause and remedy remain."""
+    half = chars_max // 2
+    return message if len(message) <= chars_max else f"{message[:half]}...{message[-half:]}"

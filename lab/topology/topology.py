@@ -58,7 +58,7 @@ from protocol.checkpoints.tree import CHECKPOINTS_MAX
 from protocol.io.packages import ACCELERATOR_VARIABLE, ROOT
 from protocol.io.text_file import read_text_file
 from protocol.processors import ACCELERATORS, DEFAULT_PROCESSOR, Accelerator
-from protocol.suggestions import closest_match
+from protocol.suggestions import abridged, closest_match
 from protocol.units import MB, check_size_unit, exact_size
 from protocol.vm_settings.adapter_list import ADAPTER_SETTINGS
 from protocol.vm_settings.drives import is_windows_path
@@ -745,11 +745,13 @@ def _problem(error: Any) -> tuple[KeyPath, str]:
         case "missing":
             return parent, f"missing key {last!r} in {dotted(parent) or 'the file'}: add it"
         case "value_error":
-            return place, f"{where}: {error['ctx']['error']}"
+            return place, f"{where}: {abridged(str(error['ctx']['error']))}"
         case "literal_error":
             closest = closest_match(str(error["input"]), re.findall("'([^']+)'", error["msg"]))
             near = f": did you mean {closest!r}?" if closest else ""
             return place, f"{where}: {error['msg'][0].lower()}{error['msg'][1:]}{near}"
+        case "string_type" if isinstance(error["input"], (bool, int, float)):
+            return place, f"{where}: YAML does not read this value as a string: quote it"
         case "model_type" | "dict_type" | "mapping_type":
             return (
                 place,

@@ -19,6 +19,11 @@ def test_text_beyond_the_nesting_limit_is_a_value_error(opening, depth):
         parse_json(opening * depth)
 
 
+def test_long_number_is_refused_without_advice_for_programmers():
+    with pytest.raises(ValueError, match=r"5,000 digits, and the limit is 300$"):
+        parse_json(f'{{"format": {"1" * 5000}}}')
+
+
 def test_repeated_key_is_named():
     with pytest.raises(ValueError, match="'disks'"):
         parse_json('{"vm": {"name": "a", "disks": [1], "disks": []}}')

@@ -309,6 +309,8 @@ def _require_setting(key: str, what: str, place: KeyPath, placeholders: Sequence
 def _message(error: Any) -> str:
     if error["type"] in ("dict_type", "model_type"):
         return "expected a mapping of keys to values: see docs/reference/experiments.md"
+    if error["type"] == "string_type" and isinstance(error["input"], (bool, int, float)):
+        return "YAML does not read this value as a string: quote it"
     return str(error["msg"]).removeprefix("Value error, ").replace("Input should", "it must")
 
 

@@ -21,7 +21,9 @@ from lab.verify.scenarios.expectations import Expectation, parse_expectation
 from lab.verify.scenarios.live_commands import is_live_command
 from lab.verify.scenarios.translation import Translation
 from lab.verify.scenarios.triggers import Trigger, parse_trigger
+from protocol.json_text import DIGITS_MAX
 from protocol.names import STEPS_BY_NAME, Step, VolumeName
+from protocol.suggestions import abridged
 from protocol.windows.personalities import Personality
 
 STEPS = {step.value: step for step in Step} | STEPS_BY_NAME
@@ -57,7 +59,7 @@ class ScriptError(ValueError):
     """An error in a script. `line` counts from 1."""
 
     def __init__(self, line: int, message: str) -> None:
-        super().__init__(message)
+        super().__init__(abridged(message))
         self.line = line
 
 
@@ -272,6 +274,8 @@ def parse(text: str, folder: Path = Path(), topology: Topology | None = None) ->
         try:
             if not raw.replace("\t", " ").isprintable():
                 raise ValueError("the line contains a non-printable character")
+            if re.search(rf"(?<!\d)\d{{{DIGITS_MAX + 1}}}", raw.partition("#")[0]):
+                raise ValueError(f"a number has at most {DIGITS_MAX} digits")
             if len(tokens) == 1:
                 raise ValueError(
                     f"incomplete line {tokens[0]!r}: expected a time or trigger, followed by a "

@@ -64,6 +64,20 @@ def test_malformed_line_is_a_parse_error(text: str) -> None:
         parse(text)
 
 
+def test_long_number_is_a_parse_error() -> None:
+    with pytest.raises(ValueError, match="at most 300 digits"):
+        parse(f"with nodes {'1' * 5000}")
+
+
+def test_error_quotes_only_the_ends_of_a_long_line() -> None:
+    with pytest.raises(
+        ValueError, match=r"^incomplete line 'x+\.\.\.x+': expected a time"
+    ) as error:
+        parse("x" * 200_000)
+
+    assert len(str(error.value)) < 1100
+
+
 def test_docs_list_every_script_command() -> None:
     text = LANGUAGE.read_text()
 
