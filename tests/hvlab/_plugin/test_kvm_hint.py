@@ -1,11 +1,11 @@
 """pytest's summary mentions KVM only where it would help."""
 
-import platform
 from types import SimpleNamespace
 
 import pytest
 
-from hvlab._plugin.kvm_hint import SLOW_S, would_gain_from_kvm
+from hvlab._plugin.kvm_hint import SLOW_S, doctor_finds_kvm, would_gain_from_kvm
+from lab.deploy.doctor import check_kvm
 
 
 def lab_with(accelerator, is_compose=False):
@@ -16,9 +16,9 @@ def lab_with(accelerator, is_compose=False):
 
 
 @pytest.mark.parametrize(
-    ("lab", "duration_s", "has_device", "expected"),
+    ("lab", "duration_s", "has_kvm", "expected"),
     [
-        (lab_with("tcg"), SLOW_S, True, platform.machine() == "x86_64"),
+        (lab_with("tcg"), SLOW_S, True, True),
         (lab_with("tcg"), SLOW_S - 1, True, False),
         (lab_with("tcg"), SLOW_S, False, False),
         (lab_with("tcg", is_compose=True), SLOW_S, True, False),
@@ -26,11 +26,10 @@ def lab_with(accelerator, is_compose=False):
         (lab_with(None), SLOW_S, True, False),
     ],
 )
-def test_hint_needs_a_slow_test_an_emulated_guest_and_kvm(
-    tmp_path, lab, duration_s, has_device, expected
-):
-    device = tmp_path / "kvm"
-    if has_device:
-        device.touch()
+def test_hint_needs_a_slow_test_an_emulated_guest_and_kvm(lab, duration_s, has_kvm, expected):
+    assert would_gain_from_kvm([lab], duration_s, lambda: has_kvm) == expected
 
-    assert would_gain_from_kvm([lab], duration_s, str(device)) == expected
+
+@pytest.mark.slow
+def test_hint_agrees_with_doctor():
+    assert doctor_finds_kvm() == (check_kvm().problem is None)
