@@ -432,10 +432,11 @@ def up(
         outcome = {"resumed": resumes, "kept": kept, "changes": list(map(str, changes))}
         print_json({**record.public(), "console": console_url, **outcome})
         return
-    next_command = "hvlab status" if spec.members else advise("sconfig", next(iter(spec.nodes)))
+    is_bare = not (spec.members or resumes)  # since then, a script may have formed a cluster
+    next_command = advise("sconfig", next(iter(spec.nodes))) if is_bare else "hvlab status"
     typer.echo(
         f"{record.name} is up: {plural(len(record.nodes), 'node')}, API at {record.api}. "
-        f"{'Inspect it' if spec.members else 'Begin'} with {next_command}; "
+        f"{'Begin' if is_bare else 'Inspect it'} with {next_command}; "
         "stop it with hvlab down --keep."
     )
     if console_url:

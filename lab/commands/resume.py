@@ -41,8 +41,9 @@ from lab.deploy.remedy import ONLY_NEW_LAB, Remedy
 from lab.deploy.settling import api_of, reporting_waits, until_settled
 from lab.deploy.winrm import remove_endpoints, start_endpoints
 from lab.faults import witness_folders
+from lab.faults.active import ActiveFaults
 from lab.faults.healing import discard_faults
-from lab.faults.recovery import has_fault_in_force
+from lab.faults.recovery import has_fault_in_force, killed_by_faults
 from lab.faults.wires import faults as network_faults
 from lab.net.fabric.layout import COMPOSE
 from lab.process.home import (
@@ -401,10 +402,18 @@ async def _start_all(
 
 
 async def _restart_exited(record: LabRecord, note: Note) -> LabRecord:
-    """Restart the programs that have exited. The others, and their VMs, keep running."""
+    """Restart the programs that have exited, unless a fault has killed them.
+
+    The others, and their VMs, keep running.
+    """
+    held_down = killed_by_faults(await ActiveFaults(record).current())
+    for name, fault in sorted(held_down.items()):
+        heal = advise("fault heal --id", str(fault.id))
+        note(f"{record.name}: {name} stays down because of the fault {fault}: end it with {heal}")
 
     def exited() -> set[str]:
-        return {program.name for program in (find_record(record.state_dir) or record).exited()}
+        programs = (find_record(record.state_dir) or record).exited()
+        return {program.name for program in programs} - held_down.keys()
 
     if names := exited():
         note(f"{record.name}: restarting {', '.join(sorted(names))}")
@@ -446,13 +455,15 @@ async def _wait_for_recovery(
     """
 
     def can_settle() -> bool:
-        for program in record.exited():
+        held_down = killed_by_faults(ActiveFaults(record).stored())
+        exited = record.exited()
+        for program in (program for program in exited if program.name not in held_down):
             raise StartFailed(
                 f"{program.name} exited, and the rest of lab {record.name!r} is running: see "
                 f"{record.log_path(program.name)}, then run {advise('up --name', record.name)} "
                 "again"
             )
-        return not has_fault_in_force(record)
+        return not exited and not has_fault_in_force(record)
 
     await until_settled(
         api_of(record),

@@ -21,6 +21,7 @@ from lab.deploy.console_record import running_console
 from lab.deploy.etcd import until_healthy
 from lab.deploy.fabrics import FABRICS
 from lab.deploy.winrm import restart_endpoint, start_endpoints
+from lab.net.fabric.client_registry import kill_orphaned_programs
 from lab.net.fabric.layout import COMPOSE, Fabric
 from lab.net.fabric.switch_config import running_switch
 from lab.process.home import (
@@ -169,6 +170,7 @@ async def _stop_lab(record: LabRecord, timeout_s: float, *, keep: bool) -> None:
             users = (*record.coordinators, *record.nodes)
             await terminate((program.process for program in users), timeout_s)
         await terminate(record.processes, timeout_s)
+    kill_orphaned_programs(record.state_dir)
     if (vm_switch := running_switch(record.state_dir)) is not None:
         await terminate([vm_switch], timeout_s)
     if (console := running_console(record.state_dir)) is not None:

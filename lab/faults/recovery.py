@@ -3,6 +3,7 @@
 from lab.deploy.settling import Note, api_of, until_settled
 from lab.faults.active import ActiveFaults
 from lab.faults.effects import Killed
+from lab.faults.listing import ListedFault, Listing
 from lab.process.home import LabRecord, find_record
 
 STORAGE_WAIT_S = 30.0
@@ -19,6 +20,17 @@ def has_fault_in_force(lab: LabRecord) -> bool:
         and (fault.holder or not all(isinstance(effect, Killed) for effect in fault.effects))
         for fault in ActiveFaults(lab).stored().faults
     )
+
+
+def killed_by_faults(listing: Listing) -> dict[str, ListedFault]:
+    """Return the injected faults by the programs that they hold down. A crash is none of them."""
+    return {
+        effect.program: fault
+        for fault in listing.faults
+        if fault.state == "active"
+        for effect in fault.effects
+        if isinstance(effect, Killed)
+    }
 
 
 async def until_recovered(lab: LabRecord, done: str, note: Note) -> None:

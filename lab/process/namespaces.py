@@ -11,7 +11,7 @@ import os
 import signal
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Set
 from pathlib import Path
 from typing import TypeVar
 
@@ -111,11 +111,38 @@ def emptied_afterwards(pid: int) -> Iterator[None]:
         try:
             yield
         finally:
-            while left := set(processes_in(namespace)) - {os.getpid(), pid}:
-                for other in left:
-                    with contextlib.suppress(ProcessLookupError):
-                        os.kill(other, signal.SIGKILL)
-                time.sleep(KILL_POLL_INTERVAL_S)
+            kill_all_in(namespace, spared={os.getpid(), pid})
+
+
+def kill_all_in(namespaces: frozenset[tuple[int, int]], spared: Set[int] = frozenset()) -> None:
+    """The caller must keep the namespaces open, or others may get their numbers."""
+    while left := set(processes_in(namespaces)) - spared:
+        for pid in left:
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGKILL)
+        time.sleep(KILL_POLL_INTERVAL_S)
+
+
+def namespace_of(pid: int) -> tuple[int, int]:
+    info = Path(f"/proc/{pid}/ns/net").stat()
+    return info.st_dev, info.st_ino
+
+
+@contextlib.contextmanager
+def namespaces_with_interface(name: str) -> Iterator[frozenset[tuple[int, int]]]:
+    """Yield the namespaces with this interface, apart from the caller's, and keep them open."""
+    found = set()
+    with contextlib.ExitStack() as held:
+        for folder in Path("/proc").glob("[0-9]*"):
+            with contextlib.suppress(OSError), contextlib.ExitStack() as opened:
+                info = os.fstat(opened.enter_context((folder / "ns/net").open("rb")).fileno())
+                namespace = (info.st_dev, info.st_ino)
+                has_interface = f"{name}:".encode() in (folder / "net/dev").read_bytes()
+                # The process may have changed its namespace between those two steps.
+                if has_interface and namespace_of(int(folder.name)) == namespace:
+                    found.add(namespace)
+                    held.enter_context(opened.pop_all())
+        yield frozenset(found - {namespace_of(os.getpid())})
 
 
 def missing_capabilities() -> list[str]:

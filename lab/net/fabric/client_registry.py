@@ -6,7 +6,9 @@ with that process, however that ends, and also for a reader in another container
 
 import contextlib
 import fcntl
+import hashlib
 import json
+import os
 import secrets
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass
@@ -16,6 +18,7 @@ from typing import Any
 from lab.common.errors import LabError
 from lab.net.fabric.cuts import Cut, VmCut
 from lab.process.home import locked
+from lab.process.namespaces import kill_all_in, namespace_of, namespaces_with_interface
 from protocol.advice import advise
 from protocol.client.named_clients import ClientEntry
 from protocol.io.atomic_file import SHARED_MODE, replace_file
@@ -52,6 +55,28 @@ def running_clients(lab_folder: Path) -> list[RunningClient]:
 
 def find_client(lab_folder: Path, name: str) -> RunningClient | None:
     return next((each for each in running_clients(lab_folder) if same_name(each.name, name)), None)
+
+
+def namespace_mark(lab_folder: Path) -> str:
+    """Return the name of an interface that only the namespaces of this lab's clients have.
+
+    A namespace's number would not do, because the kernel gives it to the next one.
+    """
+    return "wire-" + hashlib.sha256(os.fsencode(lab_folder.resolve())).hexdigest()[:10]
+
+
+def kill_orphaned_programs(lab_folder: Path) -> None:
+    """Kill the programs that are left in the namespaces of clients without a holder."""
+    if not (lab_folder / FOLDER).is_dir():
+        return
+    # A holder registers before it marks its namespace, so the marks are read first.
+    with namespaces_with_interface(namespace_mark(lab_folder)) as marked:
+        held = set()
+        for client in running_clients(lab_folder):
+            if client.entry.pid:
+                with contextlib.suppress(OSError):  # it has just ended
+                    held.add(namespace_of(client.entry.pid))
+        kill_all_in(marked - held)
 
 
 def cuts_of_ended_clients(lab_folder: Path, cuts: Iterable[Cut]) -> set[Cut]:

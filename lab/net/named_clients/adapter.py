@@ -21,7 +21,6 @@ from lab.net.vmswitch.io.bridge import disable_offloads, open_packet_socket
 from protocol.vm_switch import CLIENT_NAME_SERVER, GUEST_SUBNET, mac_address
 
 INTERFACE = "lab0"
-WIRE = "lab0-wire"
 
 _UP_WITHOUT_ARP = 0x81
 _LINK_SCOPE = 253
@@ -37,22 +36,26 @@ _GROUP_DESTINATIONS = ("224.0.0.0/4", "255.255.255.255/32")
 class Adapter:
     """Raises OSError. `frames` carries the interface's Ethernet frames, and does not block.
 
+    `wire_name` is that of the pair's other end.
+
     On the loopback fabric, the guests' `subnet` is in 127/8. If the lab runs in the same namespace,
     its relay and gateways listen there too. Then `route_to_guests` must say which addresses and
     ports leave through the interface.
     """
 
-    def __init__(self, address: str, subnet: IPv4Network, *, is_beside_lab: bool) -> None:
+    def __init__(
+        self, address: str, subnet: IPv4Network, wire_name: str, *, is_beside_lab: bool
+    ) -> None:
         self._address = address
         self._guests: set[str] = set()
         self._forwarded: set[tuple[str, int]] = set()
         with _netlink() as kernel:
             for index in kernel.link_lookup(ifname=INTERFACE):  # that of a holder which was killed
                 kernel.link("del", index=index)
-            kernel.link("add", ifname=INTERFACE, kind="veth", peer={"ifname": WIRE})
+            kernel.link("add", ifname=INTERFACE, kind="veth", peer={"ifname": wire_name})
             disable_offloads(INTERFACE)
             self._index = index = socket.if_nametoindex(INTERFACE)
-            wire = socket.if_nametoindex(WIRE)
+            wire = socket.if_nametoindex(wire_name)
             kernel.link("set", index=wire, flags=_UP_WITHOUT_ARP, change=_UP_WITHOUT_ARP)
             kernel.link("set", index=index, address=mac_address(address).hex(":"), state="up")
             on_link = GUEST_SUBNET if subnet.is_loopback else subnet
@@ -77,7 +80,7 @@ class Adapter:
                 self._route(kernel, "add", str(subnet), _LOCAL_TABLE)
             if is_beside_lab:
                 _look_up_guests_first(kernel)
-        self.frames = open_packet_socket(WIRE)
+        self.frames = open_packet_socket(wire_name)
         self.frames.setblocking(False)
 
     def route_to_guests(self, forwarded_ports: Mapping[str, Sequence[int]]) -> None:

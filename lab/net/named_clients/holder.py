@@ -1,7 +1,8 @@
 """Makes this process the holder of a client, which has its namespaces and carries its frames.
 
 The client lasts for as long as its holder. Programs enter the holder's namespaces, and those that
-are left at the end are killed: by the holder, or by the VM switch if the holder was killed.
+are left at the end are killed: by the holder, or by the VM switch if the holder was killed. If both
+were killed, the lab's stop does it.
 """
 
 import contextlib
@@ -16,7 +17,7 @@ from ipaddress import IPv4Network
 from pathlib import Path
 
 from lab.common.errors import LabError
-from lab.net.fabric.client_registry import RunningClient, register
+from lab.net.fabric.client_registry import RunningClient, namespace_mark, register
 from lab.net.fabric.switch_config import NAME, read_networks, switch_folder
 from lab.net.named_clients import switch_link
 from lab.net.named_clients.adapter import Adapter
@@ -28,6 +29,7 @@ from protocol.client.named_clients import ClientEntry
 from protocol.io import private_network
 from protocol.vm_switch import CLIENT_NAME_SERVER, ClientOf
 
+WIRE = "lab0-wire"
 SWITCH_START_TIMEOUT_S = 30.0
 POLL_INTERVAL_S = 0.01
 RESERVED_NAMES = (
@@ -79,7 +81,9 @@ def hold_client(
             if place is Place.NEW_NAMESPACE:
                 _allow_ping()
             subnet = IPv4Network(network.subnet)
-            adapter = Adapter(client.address, subnet, is_beside_lab=is_beside_lab)
+            is_own = place is Place.NEW_NAMESPACE
+            wire_name = namespace_mark(lab.state_dir) if is_own else WIRE
+            adapter = Adapter(client.address, subnet, wire_name, is_beside_lab=is_beside_lab)
         held.callback(adapter.frames.close if place is Place.NEW_NAMESPACE else adapter.close)
         link = switch_link.SwitchLink(sock, adapter, is_beside_lab=is_beside_lab)
         try:

@@ -9,6 +9,7 @@ import shlex
 import shutil
 import signal
 import subprocess
+import sys
 
 import numpy as np
 import pytest
@@ -16,11 +17,13 @@ import pytest
 from agent.guests.checksummed_blocks import ENTRY, parse_block
 from cli.io.client import Client
 from lab.common.polling import Poll
+from lab.net.fabric import client_registry
 from lab.process.home import write_record
 from lab.process.procfs import descendants, is_running, send_signal
 from lab.process.spawn import kill
 from tests.compatibility.pins import ROOT, unpack_files
 from tests.live.cli import Cli
+from tests.live.wires import needs_rights
 from tests.support.forked_commands import run_hvlab
 from tests.support.lab.advice import advised_commands
 from tests.support.polling import wait_for
@@ -369,6 +372,58 @@ def test_plain_up_names_a_kept_lab_and_resuming_that_restores_its_offline_witnes
     resumed = cli.data("up", "--name", "r")
     assert (resumed["resumed"], resumed["kept"]) == (True, ["demo"])
     assert [path.stat().st_ino for path in witness.parent.iterdir()] == [inode]
+
+
+def test_up_restarts_a_crashed_node_but_none_that_a_fault_has_killed(make_cli):
+    cli = make_cli(PLAIN)
+    up(cli)
+    cli.data("fault", "kill", "node2")
+    asyncio.run(kill([cli.home.lab("r").node("node1").process]))
+
+    code, _, err = cli.call("up", "--name", "r")
+
+    assert code == 0, err
+    assert [program.name for program in cli.home.lab("r").exited()] == ["node2"]
+    assert "hvlab fault heal --id" in err
+
+
+def test_only_a_new_lab_without_a_cluster_advises_sconfig(make_cli):
+    cli = make_cli(PLAIN)
+    assert "hvlab sconfig" in cli.call("up", str(cli.topology), "--bare")[1]
+    cli.data("down", "--keep")
+
+    assert "hvlab status" in cli.call("up", "--name", "r")[1]
+
+
+CLIENT_WITHOUT_A_HOLDER = """
+import ipaddress, sys
+from lab.net.named_clients.adapter import Adapter
+Adapter("10.0.1.9", ipaddress.IPv4Network("10.0.1.0/24"), sys.argv[1], is_beside_lab=False)
+print(flush=True)
+sys.stdin.read()
+"""
+
+
+@needs_rights
+def test_down_kills_what_is_left_of_its_own_clients(make_cli, tmp_path):
+    cli = make_cli(PLAIN)
+    up(cli)
+    folder = cli.home.folder("r")
+    (folder / client_registry.FOLDER).mkdir()
+
+    def start_program(lab_folder):
+        mark = client_registry.namespace_mark(lab_folder)
+        argv = ["unshare", "--net", sys.executable, "-c", CLIENT_WITHOUT_A_HOLDER, mark]
+        return subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+
+    with start_program(folder) as own, start_program(tmp_path / "another") as other:
+        own.stdout.readline()
+        other.stdout.readline()
+
+        cli.data("down", "--yes")
+
+        assert own.poll() == -signal.SIGKILL
+        assert other.poll() is None
 
 
 def test_only_down_and_fresh_delete_a_lab(make_cli):
