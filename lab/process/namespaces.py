@@ -131,7 +131,7 @@ def namespace_of(pid: int) -> tuple[int, int]:
 @contextlib.contextmanager
 def namespaces_with_interface(name: str) -> Iterator[frozenset[tuple[int, int]]]:
     """Yield the namespaces with this interface, apart from the caller's, and keep them open."""
-    found = set()
+    marked = set()
     with contextlib.ExitStack() as held:
         for folder in Path("/proc").glob("[0-9]*"):
             with contextlib.suppress(OSError), contextlib.ExitStack() as opened:
@@ -140,9 +140,9 @@ def namespaces_with_interface(name: str) -> Iterator[frozenset[tuple[int, int]]]
                 has_interface = f"{name}:".encode() in (folder / "net/dev").read_bytes()
                 # The process may have changed its namespace between those two steps.
                 if has_interface and namespace_of(int(folder.name)) == namespace:
-                    found.add(namespace)
+                    marked.add(namespace)
                     held.enter_context(opened.pop_all())
-        yield frozenset(found - {namespace_of(os.getpid())})
+        yield frozenset(marked - {namespace_of(os.getpid())})
 
 
 def missing_capabilities() -> list[str]:

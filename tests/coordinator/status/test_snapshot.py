@@ -210,7 +210,7 @@ def test_vm_is_shown_running_only_if_owner_reports_current_epoch() -> None:
     assert snapshot(harness).vms[0]["running"] is None
     harness.report("b", epoch=2)
     harness.agent("a").vms.clear()
-    assert (snapshot(harness).vms[0]["running"], snapshot(harness).vms[0]["steps"]) == (False, 0)
+    assert (snapshot(harness).vms[0]["running"], snapshot(harness).vms[0]["steps"]) == (None, 0)
 
 
 def test_a_vm_that_waits_or_failed_says_why() -> None:

@@ -4,7 +4,6 @@ Every figure of the API and the metrics is compared with the healthy cluster's, 
 One that has become 0, false or empty must be listed here with the reason why that is true.
 """
 
-import asyncio
 import contextlib
 from dataclasses import replace
 
@@ -158,14 +157,14 @@ async def restart_coordinator(cluster, api):
 
 async def restart_vm(cluster, api):
     await api.post("/vms/sql/stop", {})
-    await asyncio.sleep(2)
+    cluster.run(2)
     await api.post("/vms/sql/start", {})
 
 
 async def migrate_vm(cluster, api):
     await api.post("/vms/sql/migrate", {"to": "b"})
-    while (await api.get("/vms/sql"))["node"] != "b":  # noqa: ASYNC110 - time is simulated
-        await asyncio.sleep(WAITS_S[0])
+    while (await api.get("/vms/sql"))["node"] != "b":
+        cluster.run(WAITS_S[0])
 
 
 REASONS = {
@@ -187,7 +186,7 @@ def test_figure_that_becomes_zero_has_a_reason(cluster, disturb):
         assert [path for path in PATHS if path not in healthy] == []
         await disturb(cluster, api)
         for wait_s in WAITS_S:
-            await asyncio.sleep(wait_s)
+            cluster.run(wait_s)
             if cluster.core.is_loaded:
                 found.update(zeroed(healthy, await read(api, cluster.core.snapshot(lazy=True))))
 
