@@ -30,7 +30,7 @@ from lab.deploy.applied import (
     write_held_back,
 )
 from lab.deploy.capacity import find_overload
-from lab.deploy.cluster_remedies import find_remedy, has_command
+from lab.deploy.cluster_comparison import find_remedy, has_command
 from lab.deploy.fabrics import FABRICS
 from lab.deploy.kept_vms import resume_vms
 from lab.deploy.launch import Launch, Programs, create_drive_files

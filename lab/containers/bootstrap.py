@@ -17,7 +17,7 @@ from lab.containers.edited_topology import WANTED, hold_back
 from lab.containers.old_volumes import describe_old_volumes, find_old_volumes
 from lab.deploy.applied import Applied, not_applied, read_applied, replace_topology, write_applied
 from lab.deploy.applying import Applier
-from lab.deploy.cluster_remedies import find_remedy
+from lab.deploy.cluster_comparison import find_remedy
 from lab.deploy.form_vms import Journal
 from lab.deploy.program_sources import find_changed_sources
 from lab.deploy.provisioning import Note, Provisioner, has_cluster
@@ -133,10 +133,6 @@ def _again() -> str:
     return compose_command(_project(), "up", "--wait", "--force-recreate", "console")
 
 
-def _in_console() -> tuple[str, ...]:
-    return ("docker", "compose", "-p", _project(), "exec", "console")
-
-
 async def _old_volumes(api: Client, topology: Topology) -> list[str]:
     if members := find_old_volumes(HOST_VOLUMES, topology.nodes, clusters=()):
         with contextlib.suppress(CliError):  # without the clusters, no volume is known to be old
@@ -178,13 +174,13 @@ async def _until_recovered(provisioner: Provisioner) -> None:
 
 
 async def _compare_held_back(provisioner: Provisioner, folder: Path) -> Provisioner:
-    """Add the changes that commands have made to the topology, and name those for the others."""
+    """Add the changes that commands have made to the topology, and name a remedy for the others."""
     wanted = load_topology(folder / WANTED)
     remedies = {}
     for change in compare(settings_of(provisioner.topology), settings_of(wanted)):
         if change.kind is Kind.FIXED:
             remedy = await find_remedy(replace(provisioner, topology=wanted), change)
-            remedies[change.path] = remedy.describe(_again(), _in_console()) if remedy else None
+            remedies[change.path] = remedy.describe(_again()) if remedy else None
     topology = hold_back(wanted, folder, remedies)
     replace_topology(folder, topology)
     return replace(provisioner, topology=topology)
@@ -197,7 +193,7 @@ async def _apply_changes(provisioner: Provisioner, applied: Applied, folder: Pat
         for node in await _old_volumes(provisioner.api, topology)
     }
     save = partial(write_applied, folder)
-    await Applier(provisioner, applied, save, _again(), _in_console(), unusable).apply()
+    await Applier(provisioner, applied, save, _again(), unusable).apply()
 
 
 async def _finish_first_start(provisioner: Provisioner) -> None:

@@ -26,7 +26,6 @@ from lab.containers.complete_file import (
 )
 from lab.containers.compose_yaml import Document
 from lab.deploy.applied import describe_problems, read_applied, write_held_back
-from lab.deploy.cluster_remedies import eviction
 from lab.deploy.remedy import ONLY_NEW_LAB
 from lab.topology.changes import Change, Kind, compare, settings_of
 from lab.topology.constants import COMPOSE
@@ -46,7 +45,6 @@ IMAGE_FOLDER = Path("/opt/topology")
 RUN_COMMAND = "docker compose -p hvlab-run -f run.yaml run --rm --build -v .:/work"
 """Under the lab's own project name, Compose would call the lab's containers orphans."""
 
-IN_CONSOLE = ("docker", "compose", "exec", "console")
 WANTED = "wanted.yaml"
 """The edited topology in the lab's folder, while some of it is held back."""
 
@@ -78,14 +76,8 @@ def store_in_image(environ: Mapping[str, str], compose_folder: Path, image_folde
 
 
 def _eviction_advice(original: Topology, edited: Topology) -> str:
-    lines = [
-        shlex.join((*IN_CONSOLE, *command))
-        for node in original.members
-        if node not in edited.nodes
-        for command in eviction(node, is_up=True)
-    ]
-    commands = "".join(f"    {line}\n" for line in lines)
-    return commands and f"If the lab runs, first evict the removed nodes:\n\n{commands}\n"
+    removed = ", ".join(node for node in original.members if node not in edited.nodes)
+    return removed and f"If the lab runs, first drain {removed} and use hvlab node evict. "
 
 
 def topology_to_start(

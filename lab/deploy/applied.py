@@ -64,7 +64,7 @@ def write_applied(folder: Path, applied: Applied | None) -> None:
 
 
 def describe_problems(problems: Iterable[tuple["Change", str]]) -> list[str]:
-    """Return a line for each change and its remedy. A shared remedy must be run only once."""
+    """Return a line for each change and its remedy. A shared remedy is given once."""
     first: dict[str, Change] = {}
     lines = []
     for change, remedy in problems:

@@ -7,7 +7,6 @@ until then. Nothing here deletes or stops anything: for that, the user gets a `R
 
 import asyncio
 import contextlib
-import shlex
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -21,22 +20,13 @@ from coordinator.store.group_rows import CONFIGURATION, MACHINE, default_name
 from lab.common.errors import LabError
 from lab.common.polling import until
 from lab.deploy.applied import Applied, describe_problems
-from lab.deploy.cluster_remedies import find_remedy
-from lab.deploy.disk_remedies import DISK_KEYS, find_vhd, vhd_remedy
+from lab.deploy.cluster_comparison import find_remedy
+from lab.deploy.disk_comparison import find_vhd, vhd_remedy
 from lab.deploy.form_disks import with_retry
 from lab.deploy.program_sources import find_changed_sources, read_files
 from lab.deploy.provisioning import CONTENT_STEPS, Provisioner
-from lab.deploy.remedy import Command, Remedy, by_commands, hvlab
-from lab.deploy.vm_remedies import (
-    ONLY_NEW_VM,
-    EditedVm,
-    find_renames,
-    has_value,
-    removal,
-    replacement,
-    vm_remedy,
-    while_off,
-)
+from lab.deploy.remedy import ONLY_NEW_VM, Remedy, by_commands
+from lab.deploy.vm_comparison import EditedVm, find_renames, has_value, vm_remedy
 from lab.topology.changes import Change, Kind, Settings, compare, settings_of, with_change
 from lab.topology.checks import VM_PROGRAM_KEYS
 from lab.topology.roles import ROLE_KEYS
@@ -69,9 +59,6 @@ class Applier:
     save: Callable[[Applied | None], None]
     again: str
     """The command that makes the next attempt."""
-
-    prefix: Command = ()
-    """The words that run an advised command where the lab is."""
 
     unusable_nodes: Mapping[str, str] = field(default_factory=dict)
     """Why a new node cannot join, with the remedy."""
@@ -177,13 +164,10 @@ class Applier:
             return find_vhd(name, rows) is not None
         return name in NameIndex(row["name"] for row in rows)
 
-    def _command(self, words: str, vm: str) -> str:
-        return shlex.join((*self.prefix, *hvlab(words, vm)))
-
     def _advise(self, remedy: Remedy | None) -> None:
         """Raise LabError with the remedy, unless the change needs none."""
         if remedy is not None:
-            raise LabError(remedy.describe(self.again, self.prefix))
+            raise LabError(remedy.describe(self.again))
 
     def _tell(self, message: str) -> None:
         self.provisioner.note(f"{self._topology.name}: {message}")
@@ -292,10 +276,10 @@ class Applier:
     async def _require_out_of_use(self, change: Change) -> None:
         for row in await self._api.get("/disks"):
             if row["id"] == self.provisioner.luns[change.path[2]] and row["clustered"]:
-                commands = [hvlab("csv remove", row["volume"])] if row["volume"] else []
+                if row["volume"]:
+                    self._advise(by_commands("csv remove"))
                 if change.now is None and row["role"] != DiskRole.WITNESS.value:
-                    commands.append(hvlab("disk remove", row["name"]))
-                self._advise(by_commands(commands))
+                    self._advise(by_commands("disk remove"))
 
     async def _name_volume(self, change: Change) -> None:
         lun = change.path[2]
@@ -329,7 +313,7 @@ class Applier:
         for new, old in self._renames().items():
             if name in (old, new) and old in await self._vm_names():
                 reason = f"{new} seems to be {old}. If it is not, remove {old} in a separate edit"
-                self._advise(Remedy(f"{reason}. If it is", [hvlab("vm rename", old, new)]))
+                self._advise(Remedy(f"{reason}. If it is", ("vm rename",)))
 
     def _settings_of_vm(self, name: str) -> Settings:
         alone = self._topology.model_copy(update={"vms": {name: self._topology.vms[name]}})
@@ -406,7 +390,7 @@ class Applier:
         with contextlib.suppress(Refused):  # the image cannot be read
             if change.now and disk and await asyncio.to_thread(is_source_of, change.now, disk):
                 return
-        await self._advise_replacement(change)
+        self._advise_replacement(change)
 
     async def _patch_vm(self, change: Change, body: dict[str, Any]) -> None:
         name = change.path[1]
@@ -416,12 +400,11 @@ class Applier:
             if refusal.code == ErrorCode.FIXED_SETTING:
                 if "version" in body:
                     await self._advise_upgrade(change)
-                await self._advise_replacement(change)
+                self._advise_replacement(change)
             if refusal.code != ErrorCode.VM_ON:
                 raise
             raise LabError(
-                f"the VM must be off: run {self._command('vm shut-down', name)}, {self.again} "
-                f"and {self._command('vm start', name)}. Its disks are kept"
+                f"the VM must be off: shut it down, and then run {self.again}. Its disks are kept"
             ) from refusal
 
     async def _set_role(self, change: Change) -> None:
@@ -447,37 +430,34 @@ class Applier:
             wanted=self._topology.vms[name],
             row=row,
             checkpoints=[checkpoint["name"] for checkpoint in tree["checkpoints"]],
-            volumes=[volume["name"] for volume in await self._api.get("/volumes")],
+            has_volumes=bool(await self._api.get("/volumes")),
         )
         remedy = vm_remedy(key, edited)
         if remedy is ONLY_NEW_VM:
-            await self._advise_replacement(change)
+            self._advise_replacement(change)
         self._advise(remedy)
 
     async def _require_deleted(self, change: Change) -> None:
         name = change.path[1]
         await self._require_renamed(name)
-        if (row := await self._find_vm(name)) is not None:
-            self._advise(removal(row))
+        if await self._find_vm(name) is not None:
+            self._advise(Remedy("up deletes no VM", ("vm delete --keep-disks",)))
 
     async def _advise_upgrade(self, change: Change) -> None:
-        name = change.path[1]
         versions = (await self._api.get("/cluster"))["release"]["vm_versions"]
         if change.now in versions[-1:]:
-            self._advise(while_off(await self._require_vm(name), [hvlab("vm upgrade", name)]))
+            self._advise(by_commands("vm upgrade"))
 
-    async def _advise_replacement(self, change: Change) -> None:
-        name = change.path[1]
-        self.applied.replaceable_vms.append(name)
-        self._advise(replacement(name, await self._vm_names()))
+    def _advise_replacement(self, change: Change) -> None:
+        self.applied.replaceable_vms.append(change.path[1])
+        self._advise(ONLY_NEW_VM)
 
     # ---- Affinity rules and group sets
 
     async def _require_rule_gone(self, change: Change) -> None:
         section, name = change.path
         if await self._exists(section, name):
-            delete = hvlab(RULE_COMMANDS[section], "delete", name)
-            self._advise(Remedy("up deletes no rule", [delete]))
+            self._advise(Remedy("up deletes no rule", (f"{RULE_COMMANDS[section]} delete",)))
 
     async def _create_rule(self, change: Change) -> None:
         """Create a rule or a set, and before it the new sets that it may depend on."""
@@ -533,11 +513,6 @@ _STEPS: Mapping[str, Callable[[Applier, Change], Awaitable[None]]] = {
     **{f"vms.*.{key}": Applier._set_role for key in ROLE_KEYS},
     **{f"vms.*.{key}": Applier._set_program for key in VM_PROGRAM_KEYS},
     "vms.*.container_image": Applier._compare_image,
-    # The advice is followed in this order too: a later command changes what earlier ones rely on.
-    **{
-        f"vms.*.{key}": Applier._compare_vm
-        for key in (*DISK_KEYS, "adapters", "checkpoints", "volume", "local", "node")
-    },
     "vms.* added": Applier._create_vm,
     "vms.* removed": Applier._require_deleted,
     "vms": Applier._compare_vm,

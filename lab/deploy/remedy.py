@@ -1,35 +1,30 @@
-"""What a user must run so that a cluster has a change of its topology, which `up` does not make."""
+"""What a user can do about a change of a topology that `up` does not make."""
 
-import shlex
-from collections.abc import Sequence
 from dataclasses import dataclass
-
-Command = tuple[str, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class Remedy:
     reason: str
-    """Why `up` does not make the change, and anything that the commands lose."""
+    """Why `up` does not make the change, and anything that the change loses."""
 
-    commands: Sequence[Command] = ()
-    """Empty if no command makes the change."""
+    commands: tuple[str, ...] = ()
+    """The names of the commands that make such changes, if there are any."""
 
-    def describe(self, again: str, prefix: Command = ()) -> str:
-        """`again` repeats the `up`. `prefix` runs a command where the lab is."""
+    def describe(self, again: str) -> str:
+        """`again` repeats the `up`."""
         if not self.commands:
             return f"{self.reason}: undo the edit"
-        line = " && ".join(shlex.join((*prefix, *command)) for command in self.commands)
-        return f"{self.reason}: undo the edit, or run {line} and then {again}"
+        names = " or ".join(f"hvlab {command}" for command in self.commands)
+        return f"{self.reason}: undo the edit, or make it with {names}, and then run {again}"
 
 
 ONLY_NEW_LAB = Remedy("only a new lab takes this from the file")
+ONLY_NEW_VM = Remedy(
+    "only a new VM takes this from the file, and this one can keep its data under another name",
+    ("vm rename",),
+)
 
 
-def hvlab(words: str, *arguments: object) -> Command:
-    return ("hvlab", *words.split(), *map(str, arguments))
-
-
-def by_commands(commands: Sequence[Command]) -> Remedy | None:
-    """Return None if there is nothing to run, because the cluster has the change."""
-    return Remedy("up does not change this", commands) if commands else None
+def by_commands(*commands: str) -> Remedy:
+    return Remedy("up does not change this", commands)

@@ -77,7 +77,7 @@ def test_variables_move_the_subnets(checkout):
     ("old", "new", "message"),
     [
         ("coordinator:", "  node5:\ncoordinator:", r"(?s)new: node5.*--output compose\.yaml"),
-        ("  node4:", "  # node4:", "hvlab node evict node4"),
+        ("  node4:", "  # node4:", "drain node4 and use hvlab node evict"),
         ("10.0.2.0", "10.0.9.0", "changed: .*network migration"),
         ("memory: 128MiB", "memory: much", "topology.yaml.*much"),
     ],

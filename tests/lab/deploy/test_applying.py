@@ -161,7 +161,7 @@ def test_what_commands_have_done_stays():
 def test_advice_leads_to_the_topology():
     async def work(lab):
         assert await lab.up() == {"vms.cold.generation", "vms.web.processor_count", "vms.new"}
-        assert "hvlab vm shut-down web" in str(lab.stored.problems)
+        assert "must be off" in str(lab.stored.problems)
         for name in ("web", "new"):
             await lab.api.post(f"/vms/{name}/stop")
         async for _ in Poll(10):

@@ -151,7 +151,7 @@ async def test_up_follows_edits_and_a_wait_ends_with_the_boot(image, tmp_path):
         old_disk = (await lab.run("vm", "show", "app"))["disk_image"]
         assert not list(tmp_path.glob(f"converted/*/{CLAIMS_FOLDER}/*"))
         save_image(image, [[entry("new")]], Cmd=["/new"])
-        with pytest.raises(Refused, match=r"(?s)rebuilt.*vm rename app") as refusal:
+        with pytest.raises(Refused, match=r"(?s)rebuilt.*hvlab vm rename") as refusal:
             await lab.run("up", topology)
         assert refusal.value.code == "topology-changed"
         await lab.run("vm", "delete", "app")

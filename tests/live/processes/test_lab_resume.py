@@ -5,11 +5,13 @@ import dataclasses
 import json
 import os
 import random
+import re
 import shlex
 import shutil
 import signal
 import subprocess
 import sys
+from pathlib import Path
 
 import numpy as np
 import pytest
@@ -25,7 +27,6 @@ from tests.compatibility.pins import ROOT, unpack_files
 from tests.live.cli import Cli
 from tests.live.wires import needs_rights
 from tests.support.forked_commands import run_hvlab
-from tests.support.lab.advice import advised_commands
 from tests.support.polling import wait_for
 
 ROUNDS = int(os.environ.get("HVLAB_RESUME_ROUNDS", "2"))
@@ -207,15 +208,12 @@ def test_writing_guest_is_undisturbed_while_the_lab_follows_its_file(make_cli):
     assert "Volume2 to be online" in warning  # its new LUN is blank
 
 
-def follow_advice(cli):
-    for command in advised_commands(cli.call("up", str(cli.topology))[2]):
-        if command[0] == "hvlab":
-            cli.data(*command[1:])
-        else:
-            subprocess.run(command, check=True)
+def run_lines(cli, lines):
+    for line in lines.strip().splitlines():
+        cli.data(*shlex.split(line))
 
 
-def test_advice_converts_and_moves_disks_with_their_data(make_cli):
+def test_up_accepts_disks_that_were_converted_and_moved_with_their_data(make_cli):
     text = WITH_SAN.replace("volume}", "volume}, {name: d2, size: 64MiB, use: volume}")
     text += "vms: {books: {memory: 4MiB, volume: Volume1, workload: ledger, "
     text += "disk: 4MiB, disks: [%s]}}"
@@ -225,7 +223,23 @@ def test_advice_converts_and_moves_disks_with_their_data(make_cli):
     text = text.replace("disk: 4MiB", "disk: 8MiB, disk_kind: dynamic")
     cli.topology.write_text(text % "{size: 1MiB, volume: Volume2}, {size: 2MiB}")
 
-    follow_advice(cli)
+    assert "hvlab vhd resize or hvlab vhd convert" in cli.call("up", str(cli.topology))[2]
+    run_lines(
+        cli,
+        """
+        vm shut-down books
+        vhd convert Volume1/books/disk1.vhd Volume1/books/new.vhd --dynamic
+        vhd move Volume1/books/disk1.vhd Volume1/books/old.vhd
+        vhd move Volume1/books/new.vhd Volume1/books/disk1.vhd
+        vhd resize Volume1/books/disk1.vhd 8MiB
+        vhd convert Volume1/books/disk2.vhd Volume2/books/disk2.vhd --fixed
+        vm add-disk books --path Volume2/books/disk2.vhd
+        vm remove-disk books 2
+        vm remove-disk books 2
+        vm add-disk books --path Volume1/books/disk3.vhd
+        vm start books
+        """,
+    )
 
     assert len(up(cli)["changes"]) == 3
     vm = cli.data("vm", "show", "books")
@@ -234,18 +248,24 @@ def test_advice_converts_and_moves_disks_with_their_data(make_cli):
     assert wait_for_steps(cli, "books", 1) >= count
 
     cli.topology.write_text(text.partition("vms:")[0])
-    follow_advice(cli)
+    assert "hvlab vm delete --keep-disks" in cli.call("up", str(cli.topology))[2]
+    run_lines(cli, "vm shut-down books\nvm delete books --keep-disks")
 
     assert up(cli)["changes"] == ["vms.books was removed"]
     assert len(cli.data("vhd", "list")) == 5  # with the originals of both copies
 
 
-def test_advice_removes_a_node_and_adds_a_witness(make_cli):
+def test_up_accepts_an_evicted_node_and_a_new_witness(make_cli):
     cli = make_cli(PLAIN.replace("64MiB}}", "64MiB}, node3: }"))
     up(cli)
     cli.topology.write_text(PLAIN + "quorum: {witness: {share: w}}\n")
 
-    follow_advice(cli)
+    advice = cli.call("up", str(cli.topology))[2]
+    assert "hvlab node evict" in advice
+    share = re.search(r"NodeAndFileShareMajority on (\S+):", advice)[1]
+    Path(share).mkdir(parents=True)
+    run_lines(cli, "node pause node3 --drain\nnode evict node3 --yes")
+    cli.data("quorum", "set", "NodeAndFileShareMajority", "--witness", share, "--witness-name", "w")
     assert "hvlab down --keep" in cli.call("up", str(cli.topology))[2]
     cli.data("down", "--keep")
 

@@ -3,6 +3,7 @@
 import copy
 import io
 import random
+import re
 import shlex
 from dataclasses import dataclass, replace
 from urllib.parse import parse_qsl
@@ -17,10 +18,9 @@ from lab.commands.program import program
 from lab.common.polling import until
 from lab.deploy.applied import Applied
 from lab.deploy.applying import Applier
-from lab.deploy.vm_remedies import find_renames
+from lab.deploy.vm_comparison import find_renames
 from lab.topology.changes import settings_of
 from lab.topology.topology import parse_topology
-from tests.support.lab.advice import advised_commands
 from tests.support.provisioning import provisioned
 
 BASE = """\
@@ -70,7 +70,7 @@ EDITS = [
     Edit({"vms:cold:node": "hv1"}, "group move cold --to hv1"),
     Edit({"vms:cold:compatible": True}, "vm set cold --compatible on"),
     Edit({"vms:solo:ha": False}, "vm remove-role solo"),
-    Edit({"vms:solo:start": False}, "vm stop solo"),
+    Edit({"vms:solo:start": False}, "vm shut-down solo"),
     Edit(
         {"vms:books": None, "vms:shop": yaml.safe_load(BASE)["vms"]["books"]},
         "vm rename books shop",
@@ -149,10 +149,19 @@ class User:
         await Applier(provisioner, self.applied, lambda _applied: None, "up").apply()
         return "\n".join(self.applied.problems)
 
-    async def follow_advice(self):
-        for command in advised_commands(await self.up()):
-            await self.run(command[1:])
+    async def catch_up(self, edits):
+        """Make the edits that `up` names by their commands."""
+        for edit in edits:
+            if await self.is_named(edit):
+                await self.type(edit.commands)
+        edits.clear()
         assert await self.up() == ""
+
+    async def is_named(self, edit):
+        await self.up()
+        keys = [".".join(key.split(":")[:3]) for key in edit.keys]
+        keys = tuple(key.replace("luns.2", "luns.spare") for key in keys)
+        return any(problem.startswith(keys) for problem in self.applied.problems)
 
 
 def outcome(work):
@@ -185,11 +194,15 @@ def by_commands():
     return outcome(work)
 
 
-def test_advice_for_all_edits_at_once_gives_what_the_commands_do(by_commands):
+def test_up_applies_each_edit_or_names_its_key_and_a_command_that_makes_it(by_commands):
     async def work(user):
         for edit in EDITS:
             user.edit(edit.keys)
-        await user.follow_advice()
+            if advice := await user.up():
+                assert await user.is_named(edit)
+                named = re.findall(r"hvlab ([a-z-]+ [a-z-]+)", advice)
+                assert any(command in edit.commands for command in named), advice
+            await user.catch_up([edit])
 
     assert outcome(work) == by_commands
 
@@ -200,19 +213,21 @@ def test_any_order_of_commands_and_edits_gives_the_same_cluster(by_commands, see
 
     async def work(user):
         unrecorded = []
+        unmade = []
         for edit in rng.sample(EDITS, len(EDITS)):
             if rng.random() < 0.5:
                 await user.type(edit.commands)
                 unrecorded.append(edit)
             else:
                 user.edit(edit.keys)
+                unmade.append(edit)
             if unrecorded and rng.random() < 0.5:
                 user.edit(unrecorded.pop().keys)
             if rng.random() < 0.5:
-                await user.follow_advice()
+                await user.catch_up(unmade)
         for edit in unrecorded:
             user.edit(edit.keys)
-        await user.follow_advice()
+        await user.catch_up(unmade)
 
     assert outcome(work) == by_commands
 
@@ -220,7 +235,9 @@ def test_any_order_of_commands_and_edits_gives_the_same_cluster(by_commands, see
 def test_advice_for_a_smaller_disk_keeps_the_old_vm():
     async def work(user):
         user.edit({"vms:books:disk": "1MiB"})
-        await user.follow_advice()
+        assert "hvlab vm rename" in await user.up()
+        await user.type("vm rename books books-old")
+        assert await user.up() == ""
 
     vms = outcome(work)["vms"]
 

@@ -11,7 +11,7 @@ from typing import Any
 from cli.errors import CliError
 from lab.deploy.launch import ROLE_NUMBERS
 from lab.deploy.provisioning import Provisioner, cluster_request
-from lab.deploy.remedy import ONLY_NEW_LAB, Command, Remedy, by_commands, hvlab
+from lab.deploy.remedy import ONLY_NEW_LAB, Remedy, by_commands
 from lab.topology.changes import Change
 from lab.topology.effects import quorum_mode
 from lab.topology.san import witness_lun
@@ -54,11 +54,6 @@ async def find_remedy(lab: Provisioner, change: Change) -> Remedy | None:
     return comparison.compare(lab, change, response)
 
 
-def eviction(node: str, *, is_up: bool) -> list[Command]:
-    drain = [hvlab("node pause", node, "--drain")] if is_up else []
-    return [*drain, hvlab("node evict", node, "--yes")]
-
-
 def _find(rows: list[Row], name: str) -> Row:
     return next((row for row in rows if row["name"] == name), {})
 
@@ -69,7 +64,7 @@ def _quorum(lab: Provisioner, _change: Change, quorum: Row) -> Remedy | None:
     mode = quorum_mode(topology)
     has_majority = quorum["mode"] == "NodeMajority"
     if witness is None:
-        return None if has_majority else by_commands([hvlab("quorum set NodeMajority")])
+        return None if has_majority else by_commands("quorum set")
     if has_majority and mode is None and len(topology.members) % 2:
         return None  # a new lab would not use the witness either
     lun = witness_lun(topology)
@@ -82,14 +77,7 @@ def _quorum(lab: Provisioner, _change: Change, quorum: Row) -> Remedy | None:
         names = (actual["name"], PurePosixPath(actual["path"]).name)
         if actual["path"] == location or (lun is None and witness.name in names):
             return None
-    options = ["--witness", location]
-    if witness.cloud:
-        options += ["--cloud-account", witness.cloud]
-        options += ["--cloud-endpoint", witness.endpoint] if witness.endpoint else []
-    else:
-        options += ["--witness-name", witness.name]
-    folder: list[Command] = [("mkdir", "-p", location)] if lun is None else []
-    return by_commands([*folder, hvlab("quorum set", mode, *options)])
+    return Remedy(f"up does not set the quorum to {mode} on {location}", ("quorum set",))
 
 
 def _personality(lab: Provisioner, _change: Change, cluster: Row) -> Remedy | None:
@@ -99,16 +87,8 @@ def _personality(lab: Provisioner, _change: Change, cluster: Row) -> Remedy | No
         return None
     if level.successor is None or level.is_at_least(wanted):
         return ONLY_NEW_LAB
-    commands = []
-    for node in cluster["nodes"]:
-        commands += _node_upgrade(node["name"], level.successor.value)
     reason = "this takes a rolling upgrade to each next release, which cannot be undone"
-    return Remedy(reason, [*commands, hvlab("cluster upgrade --yes")])
-
-
-def _node_upgrade(node: str, release: str) -> list[Command]:
-    upgrade = hvlab("node upgrade", node, "--to", release)
-    return [hvlab("node pause", node, "--drain"), upgrade, hvlab("node resume", node)]
+    return Remedy(reason, ("node upgrade", "cluster upgrade"))
 
 
 def _installation(lab: Provisioner, change: Change, row: Row) -> Remedy | None:
@@ -116,48 +96,45 @@ def _installation(lab: Provisioner, change: Change, row: Row) -> Remedy | None:
     node = lab.topology.nodes[name]
     if key == "personality":
         release = node.personality or lab.topology.personality
-        if row[key] == release:
-            return None
-        upgrade = [hvlab("node upgrade", name, "--to", release)]
-        return by_commands(_node_upgrade(name, release) if row["member"] else upgrade)
+        return None if row[key] == release else by_commands("node upgrade")
     if key == "remote_management":
         enabled = {method for method, is_on in row[key].items() if is_on}
         is_made = enabled == {method.value for method in node.installation.managed_by}
     else:
         is_made = row[key] == node.installation.clustering
-    return None if is_made else by_commands([hvlab("sconfig", name)])
+    return None if is_made else by_commands("sconfig")
 
 
 def _removed_node(_lab: Provisioner, change: Change, clusters: list[Row]) -> Remedy | None:
     node = _find([node for cluster in clusters for node in cluster["nodes"]], change.path[1])
     if not node:
         return None
-    # In a stopped lab all nodes are down, and this one returns with the others.
-    is_stopped = not any(cluster["has_quorum"] for cluster in clusters)
-    commands = eviction(node["name"], is_up=is_stopped or node["state"] in ("Up", "Paused"))
-    return Remedy("it is still a member, and only it can run VMs on its local storage", commands)
+    reason = "it is still a member, and only it can run VMs on its local storage, so drain it first"
+    return Remedy(reason, ("node evict",))
 
 
 def _condition(_lab: Provisioner, change: Change, nodes: list[Row]) -> Remedy | None:
     is_pause = change.path[1] == "paused"
-    commands = []
-    for node in nodes:
-        name = node["name"]
-        is_out = node["paused" if is_pause else "stopped"]
-        if name in (change.now or ()):
-            commands += [] if is_out else [hvlab("node pause" if is_pause else "node stop", name)]
-        elif name in (change.before or ()) and is_out:
-            commands.append(hvlab("node resume" if is_pause else "node start", name))
-    return by_commands(commands)
+    members = {node["name"] for node in nodes}
+    actual = {node["name"] for node in nodes if node["paused" if is_pause else "stopped"]}
+    wanted = members & set(change.now or ())
+    if _has_names(actual, wanted, change):
+        return None
+    if is_pause:
+        return by_commands("node pause", "node resume")
+    return by_commands("node stop", "node start")
 
 
 def _switches(_lab: Provisioner, change: Change, switches: list[Row]) -> Remedy | None:
-    node = change.path[1]
-    actual = {row["name"] for row in switches}
-    wanted = set(change.now or ())
-    surplus = (actual - wanted) & set(change.before or ())
-    commands = [hvlab("switch create", node, name) for name in sorted(wanted - actual)]
-    return by_commands(commands + [hvlab("switch remove", node, name) for name in sorted(surplus)])
+    if _has_names({row["name"] for row in switches}, set(change.now or ()), change):
+        return None
+    return by_commands("switch create", "switch remove")
+
+
+def _has_names(actual: set[str], wanted: set[str], change: Change) -> bool:
+    """Names that the file has never listed do not count."""
+    dropped = set(change.before or ()) - wanted
+    return wanted <= actual and actual.isdisjoint(dropped)
 
 
 def _switch(lab: Provisioner, change: Change, switches: list[Row]) -> Remedy | None:
@@ -165,13 +142,13 @@ def _switch(lab: Provisioner, change: Change, switches: list[Row]) -> Remedy | N
     if name not in lab.topology.nodes[node].switches:
         return None  # the change of `switches` covers it
     row = _find(switches, name)
-    words = "switch set" if row else "switch create"
+    remedy = by_commands("switch set" if row else "switch create")
     kind = lab.topology.nodes[node].switch_types.get(name, EXTERNAL)
     if row.get("type") != kind:
-        return by_commands([hvlab(words, node, name, "--type", kind)])
+        return remedy
     uplink = uplinks_of(lab.topology, node).get(name)
     if key == "uplinks" and uplink and uplink.networks and row["network"] != uplink.networks[0]:
-        return by_commands([hvlab(words, node, name, "--net-adapter", uplink.networks[0])])
+        return remedy
     return None
 
 
@@ -180,8 +157,7 @@ def _network(lab: Provisioner, change: Change, networks: list[Row]) -> Remedy | 
     row = _find(networks, name)
     value = ROLE_NUMBERS[lab.topology.role(name)] if key == "role" else change.now
     is_made = row.get("auto_metric") if value is None else row.get(key) == value
-    options = ["--auto-metric"] if value is None else [f"--{key}", value]
-    return None if is_made else by_commands([hvlab("network set", name, *options)])
+    return None if is_made else by_commands("network set")
 
 
 _COMPARISONS = {
