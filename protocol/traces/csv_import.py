@@ -26,29 +26,23 @@ from protocol.traces.trace import (
 from protocol.units import MIB, exact_size, parse_bytes
 
 HEADER_LINES_MAX = 100
-_SEPARATORS = ",;\t| "
-_NAMES = {
-    "time": ("time", "t", "timestamp", "seconds"),
-    "page": ("page", "pfn", "gfn", "pagenumber"),
-    "address": ("address", "addr", "gpa", "offset"),
-    "pages": ("pages", "count"),
-    "bytes": ("bytes", "size", "length", "sizebytes"),
-    "access": ("access", "accesstype", "op", "operation", "type", "rw", "write", "iswrite"),
+_SEPARATORS = ",;\t"
+_UNITS_NS = {"ns": 1, "us": 10**3, "µs": 10**3, "ms": 10**6, "s": 10**9, "min": 60 * 10**9}
+_TIME_COLUMNS = {f"time{unit}": ns for unit, ns in _UNITS_NS.items()} | {"time": 10**9}
+_COLUMNS = {
+    **dict.fromkeys(_TIME_COLUMNS, "time"),
+    "page": "page",
+    "address": "address",
+    # These are optional, so to ignore a synonym would shorten writes, or take reads for writes.
+    **dict.fromkeys(("pages", "count"), "pages"),
+    **dict.fromkeys(("bytes", "size", "length", "sizebytes"), "bytes"),
+    **dict.fromkeys(("access", "accesstype", "op", "operation", "type"), "access"),
+    **dict.fromkeys(("rw", "write", "iswrite"), "access"),
 }
 _READS = ("r", "rd", "read", "load")
 _WRITES = ("w", "wr", "write", "store", "rw")
-_IS_WRITE = {"1": True, "true": True, "0": False, "false": False}
-_UNITS_NS = {"ns": 1, "us": 10**3, "µs": 10**3, "μs": 10**3, "ms": 10**6, "min": 60 * 10**9}
-_UNITS_NS |= dict.fromkeys(("", "s", "sec", "seconds"), 10**9)
-_COLUMNS = {name: (role, "") for role, names in _NAMES.items() for name in names} | {
-    name + unit: ("time", unit) for name in _NAMES["time"][:3] for unit in _UNITS_NS
-}
-_TIME = re.compile(r"\+?((?:[0-9]{1,20}\.?[0-9]{0,20}|\.[0-9]{1,20})(?:e[-+]?[0-9]{1,2})?)\s*(\w*)")
+_TIME = re.compile(r"\+?(?:[0-9]{1,20}\.?[0-9]{0,20}|\.[0-9]{1,20})(?:e[-+]?[0-9]{1,2})?")
 _INTEGER = re.compile(r"\+?([0-9]{1,20})(?:[.,]0{1,2})?|(0x[0-9a-f]{1,16})")
-_GROUPED = re.compile(r"[1-9][0-9]{0,2}(?:[,.'’\s][0-9]{3})+")
-_GROUPED_TIME = re.compile(r"([1-9][0-9]{0,2}([,.'’\s])[0-9]{3}(?:\2[0-9]{3})*)(?!\2)([.,][0-9].*)")
-_COMMENT = re.compile(r"\s*(?:```|#(?![^\sa-z]+[!?]|N/?[AVD]\b|#+[,;\t|]))")
-"""The start of a comment. Excludes a spreadsheet's error values, such as #DIV/0!, #N/A or ####."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,7 +51,7 @@ class _Header:
     separator: str
     cells: list[str]
     columns: dict[str, int]
-    time_unit: str
+    time_unit_ns: int
 
 
 def import_csv(text: str, interval_us: int, in_use: InUse, memory_bytes: int = 0) -> Trace:
@@ -97,21 +91,17 @@ def _find_header(text: str) -> _Header:
         for separator in _SEPARATORS:
             cells = next(csv.reader([line[:4096]], delimiter=separator, skipinitialspace=True), [])
             names = [re.sub(r"[\W_]", "", cell.lower()) for cell in cells]
-            recognized = [
-                (at, *_COLUMNS[name]) for at, name in enumerate(names) if name in _COLUMNS
-            ]
-            columns = {role: at for at, role, _ in recognized}
-            is_prose = separator == " " and len(recognized) < len(list(filter(None, names)))
-            if is_prose or "time" not in columns or not columns.keys() & {"page", "address"}:
+            known = [index for index, name in enumerate(names) if name in _COLUMNS]
+            columns = {_COLUMNS[names[index]]: index for index in known}
+            if "time" not in columns or not columns.keys() & {"page", "address"}:
                 continue
-            if len(columns) < len(recognized) or columns.keys() >= {"pages", "bytes"}:
-                listed = ", ".join(cells[at].strip() for at, _, _ in recognized)
+            if len(columns) < len(known) or columns.keys() >= {"pages", "bytes"}:
+                listed = ", ".join(cells[index].strip() for index in known)
                 raise ValueError(f"line {number}: two of {listed} mean the same: rename one")
-            unit = next(unit for _, role, unit in recognized if role == "time")
-            return _Header(number, separator, cells, columns, unit)
+            return _Header(number, separator, cells, columns, _TIME_COLUMNS[names[columns["time"]]])
     raise ValueError(
-        f"no header in the first {HEADER_LINES_MAX} lines: expected columns such as time_s,page or "
-        "time_ms,address"
+        f"no header in the first {HEADER_LINES_MAX} lines: expected the columns time (or time_ms) "
+        "and page or address, separated by commas, semicolons or tabs"
     )
 
 
@@ -119,48 +109,47 @@ def _read_rows(text: str, memory_bytes: int) -> Iterator[tuple[int, int, int]]:
     """Yield the time in ns, the first page and the end page of each write."""
     header = _find_header(text)
     lines = itertools.islice(io.StringIO(text), header.line, None)
-    lines_read = ("" if _COMMENT.match(line) else line for line in lines)
-    rows = csv.reader(lines_read, delimiter=header.separator, skipinitialspace=True, strict=True)
+    rows = csv.reader(lines, delimiter=header.separator, skipinitialspace=True, strict=True)
     try:
         for row in rows:
             if row == header.cells or not "".join(row).strip():
                 continue
+            if row[0].startswith(("#", "```")):
+                raise ValueError(f"{row[0][:40]!r} is no value: correct the row, or remove it")
             if "".join(row[len(header.cells) :]).strip():
                 raise ValueError(
                     f"{len(row)} values for {len(header.cells)} columns: quote values with "
                     f"{header.separator!r}"
                 )
             cells = {role: "".join(row[at : at + 1]).strip() for role, at in header.columns.items()}
-            if _is_write(row, cells.get("access"), header):
+            if _is_write(row, cells.get("access")):
                 yield _parse_time_ns(cells["time"], header), *_parse_pages(cells, memory_bytes)
     except (ValueError, csv.Error) as invalid:
         raise ValueError(f"line {header.line + rows.line_num}: {invalid}") from None
 
 
-def _is_write(row: list[str], access: str | None, header: _Header) -> bool:
+def _is_write(row: list[str], access: str | None) -> bool:
     if access is None:
         if mark := next((cell for cell in row if cell.strip().lower() in _READS), None):
             raise ValueError(f"{mark!r} may mark a read: name its column access, or remove it")
         return True
-    column = header.cells[header.columns["access"]].strip()
-    if "write" in column.lower() and access.lower() in _IS_WRITE:
-        return _IS_WRITE[access.lower()]
     if access.lower() not in (*_READS, *_WRITES):
         raise ValueError(
-            f"invalid {column} {access[:40]!r}: expected read or write, or another column name"
+            f"invalid access {access[:40]!r}: expected read or write, or rename the column"
         )
     return access.lower() in _WRITES
 
 
 def _parse_time_ns(text: str, header: _Header) -> int:
-    if header.separator != ";" and re.fullmatch(r"[1-9][0-9]{0,2},[0-9]{3}\s*[^\W\d]*", text):
+    if header.separator != ";" and re.fullmatch(r"[1-9][0-9]{0,2},[0-9]{3}", text):
         raise ValueError(f"the comma in the time {text!r} is ambiguous: use a point, or remove it")
-    if grouped := _GROUPED_TIME.fullmatch(text):
-        text = grouped[1].replace(grouped[2], "") + grouped[3]
-    match = _TIME.fullmatch(text.lower().replace(",", "."))
-    if match is None or match[2] not in _UNITS_NS:
-        raise ValueError(f"invalid time {text[:40]!r}: expected a value such as 1.5 or 20ms")
-    return round(Decimal(match[1]) * _UNITS_NS[match[2] or header.time_unit])
+    number = text.lower().replace(",", ".")
+    if not _TIME.fullmatch(number):
+        raise ValueError(
+            f"invalid time {text[:40]!r}: expected a number such as 1250.5, without a unit or "
+            "thousands separators"
+        )
+    return round(Decimal(number) * header.time_unit_ns)
 
 
 def _parse_pages(cells: dict[str, str], memory_bytes: int) -> tuple[int, int]:
@@ -188,6 +177,7 @@ def _parse_pages(cells: dict[str, str], memory_bytes: int) -> tuple[int, int]:
 def _parse_integer(text: str, what: str) -> int:
     if match := _INTEGER.fullmatch(text.lower()):
         return int(match[1]) if match[1] else int(match[2], 16)
-    if _GROUPED.fullmatch(text) and not re.fullmatch(r"[0-9]+\.[0-9]+", text):
-        return int(re.sub("[^0-9]", "", text))
-    raise ValueError(f"invalid {what} {text[:40]!r}: expected an integer such as 4096 or 0x1000")
+    raise ValueError(
+        f"invalid {what} {text[:40]!r}: expected an integer such as 4096 or 0x1000, without "
+        "thousands separators"
+    )

@@ -10,12 +10,11 @@ from protocol.traces.trace import trace_data
     [
         "time,page\n0,31\n0.025,32\n0.021,33\n",
         "Writes, by time\n\nPage;Time (ms);Note\n33;25,5;a\n;;\n31;0;\n32;21;b\n",
-        "sep=|\n# t_us|pfn|count\n5000|0x1F|\n# a comment\n30000|0x20|2\n",
-        "timestamp_ns\taddress\tsize\n1700000000000000000\t126,976\t8\n"
+        "sep=;\n# time_us;page;count\n5000;0x1F;\n30000;0x20;2\n",
+        "time_ns\taddress\tbytes\n1700000000000000000\t126976\t8\n"
         "1700000000020000000\t0x20fff\t2\n",
-        "time   gpa    bytes\n 1s  0x1f000  4KiB\n1.02  0x20000  8KiB\n",
-        '"time","page"\n"0","31.0"\n"2e-2","32"\n"20 ms","33"\n',
-        "```csv\nt_ms;page\n1,250.5;31\n1.271,5;32\n1\xa0275,5;33\n```\n",
+        "time, address, bytes\n 1, 0x1f000, 4KiB\n1.02, 0x20000, 8KiB\n",
+        '"time","page"\n"0","31.0"\n"2e-2","32"\n"0.02","33"\n',
     ],
 )
 def test_usual_spellings_give_the_same_trace(text):
@@ -27,7 +26,7 @@ def test_usual_spellings_give_the_same_trace(text):
 
 @pytest.mark.parametrize(("in_use", "pages"), [(InUse.ALL, "0-511"), (InUse.NONE, "")])
 def test_pages_in_use_follow_the_option(in_use, pages):
-    assert trace_data(import_csv("t,page\n0,1\n", 1, in_use, 2 << 20))["in_use"] == pages
+    assert trace_data(import_csv("time,page\n0,1\n", 1, in_use, 2 << 20))["in_use"] == pages
 
 
 @pytest.mark.parametrize(
@@ -35,7 +34,17 @@ def test_pages_in_use_follow_the_option(in_use, pages):
     [
         ("0,1\n", "no header"),
         ("time,page\n", "no rows"),
-        ("time,t,page\n", "line 1.*time, t"),
+        ("time,time_ms,page\n", "line 1.*time, time_ms"),
+        ("time,page,pages,bytes\n", "line 1.*pages, bytes"),
+        ("time|page\n0|1\n", "no header.*commas, semicolons or tabs"),
+        ("time page\n0 1\n", "no header.*commas, semicolons or tabs"),
+        ("t,pfn\n0,1\n", "no header.*time.*page or address"),
+        ("time,page,is_write\n0,1,0\n", "line 2.*'0'.*read or write"),
+        ("note,time,page\n# old,0,1\n", "line 2.*# old"),
+        ("```csv\ntime,page\n0,1\n```\n", "line 4.*```"),
+        ("time,page\n20ms,1\n", "line 2.*'20ms'.*without a unit"),
+        ("time;page\n1.271,5;1\n", "line 2.*thousands"),
+        ("time\tpage\n0\t126,976\n", "line 2.*thousands"),
         ("time,page\n0,1\n0,5,2\n", "line 3: 3 values"),
         ('time,page\n"1,234",1\n', "line 2.*ambiguous"),
         ("time;page\n0;1.234\n", "line 2.*'1.234'"),
@@ -58,16 +67,17 @@ def test_invalid_table_is_refused_with_line_and_value(text, named):
 @pytest.mark.parametrize(
     "text",
     [
-        "t,page,op\n0,1,W\n0,2,R\n",
-        "t,type,page\n0,store,1\n0,Load,2\n",
-        "t,page,is_write\n0,1,1\n0,2,0\n",
+        "time,page,access\n0,1,W\n0,2,R\n",
+        "time,type,page\n0,store,1\n0,Load,2\n",
     ],
 )
 def test_reads_are_left_out(text):
     assert trace_data(import_csv(text, 10_000, InUse.WRITTEN))["in_use"] == "1"
 
 
-@pytest.mark.parametrize("text", ["t,page,what\n0,1,W\n0,2,read\n", "t,page,op\n0,1,W\n0,2,0\n"])
+@pytest.mark.parametrize(
+    "text", ["time,page,what\n0,1,W\n0,2,read\n", "time,page,access\n0,1,W\n0,2,0\n"]
+)
 def test_row_that_may_be_a_read_is_refused(text):
     with pytest.raises(ValueError, match="line 3"):
         import_csv(text, 10_000, InUse.WRITTEN)
