@@ -374,7 +374,7 @@ class AgentCore:
             case Ping(seq=seq):
                 self._keep_s = message.keep_s
                 self.witness_voter.set_resource_failed(message.witness_failed, now)
-                pong = SendToCoordinator(self._pong(seq, now))
+                pong = SendToCoordinator(self._pong(seq, now, message.accepts_delta))
                 again = self._resend_storage_reports() if seq % REPORT_EVERY_PINGS == 0 else []
                 return [pong, *([ObserveGuests()] if self.vms.vms else []), *again]
             case StartVm(vm=vm, epoch=epoch, spec=spec):
@@ -695,7 +695,7 @@ class AgentCore:
             return []
         return [SendToCoordinator(self._pong(UNSOLICITED_SEQ, now))]
 
-    def _pong(self, seq: int, now: float) -> Pong:
+    def _pong(self, seq: int, now: float, accepts_delta: bool = False) -> Pong:
         lease_s = max(0.0, self.heartbeats.lease_end_s - now)
         pong = Pong(
             self._cluster_id(),
@@ -714,7 +714,7 @@ class AgentCore:
         )
         self._lease_gap_s -= pong.lease_gap_s
         previous, self._last_pong = self._last_pong, pong
-        return as_delta(pong, previous)
+        return as_delta(pong, previous if accepts_delta else None)
 
     def _view_acked(self) -> ViewAcked:
         view = self.views.adopted

@@ -49,17 +49,10 @@ class Superseded(CliError):
     code = "superseded"
 
 
-def _desired_state(row: "Vm | Group | Resource") -> str | None:
-    """Return "on", "off" or None. Coordinators of old releases omit the field for groups."""
-    if "wish" not in row:
-        return None
-    return row["wish"]  # the type checker would not verify the key of `get`
-
-
 def check_desired_state(row: "Vm | Group | Resource", state: str) -> None:
     """Raise Superseded if the desired state of a VM, group or resource is no longer `state`."""
     name = row.get("name")
-    desired = _desired_state(row)
+    desired = row.get("wish")
     if (state, desired) == ("Online", "off"):
         cause = "another request stopped it, its guest powered off, or its node was lost"
     elif (state, desired) == ("Offline", "on"):
@@ -176,7 +169,7 @@ def is_moved(before: "Group", now: "Group", node: str) -> bool:
         )
     if before["state"] == "Online" and not is_moving:
         check_desired_state(now, "Online")
-        if _desired_state(now) == "on":
+        if now.get("wish") == "on":
             return bool(state == "Online")
     return (
         now["owner"] == node and not is_moving and state in (before["state"], "Online", "Offline")

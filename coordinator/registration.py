@@ -17,7 +17,6 @@ from coordinator.txn.component import Component, Subscriptions
 from coordinator.txn.context import CoreContext, LogEvents
 from coordinator.vms.reconciler import VmReconciler
 from protocol.messages import (
-    ACCEPTS_DELTA,
     Hello,
     Measured,
     Ping,
@@ -120,12 +119,12 @@ class Registration(Component):
         for agent in state.agents:
             if not agent.welcomed:
                 continue
-            flags = 0 if agent.pong_seq is None else ACCEPTS_DELTA
             witness_failed = state.witness_resource is ResourceState.FAILED
             ping = Ping(
                 cluster=context.cluster,
                 term=state.term,
-                seq=seq | flags,
+                seq=seq,
+                accepts_delta=agent.pong_seq is not None,
                 keep_s=keep_s,
                 witness_failed=witness_failed,
             )

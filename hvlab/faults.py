@@ -36,9 +36,7 @@ FaultName = Literal[
 ]  # fmt: skip
 """The live faults; see docs/reference/faults.md."""
 
-FaultCommand = Literal[
-    "restart", "unpause", "resume", "heal", "slow", "lose", "clock", "inject", "strike"
-]
+FaultCommand = Literal["restart", "unpause", "heal", "slow", "clock", "inject"]
 """The subcommands of `hvlab fault` that are not named after a fault."""
 
 UNDO_COMMANDS: Mapping[FaultName, FaultCommand] = {

@@ -1,14 +1,13 @@
 """Describes every command and option in Markdown: `python -m lab.command_reference [FILE]`.
 
-Without a file, prints the page. Typer's own generator is not used because it lists hidden aliases
-as separate commands and repeats the common options for every command.
+Without a file, prints the page. Typer's own generator is not used because it repeats
+ the common options for every command.
 """
 
-import inspect
 import sys
 import textwrap
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from itertools import zip_longest
 from pathlib import Path
 from typing import Any
@@ -36,26 +35,12 @@ prints the same information. Where an option has several spellings, the first is
 others are aliases. See also [exit codes](exit-codes.md)."""
 
 
-def walk(path: str, command: Command) -> Iterator[tuple[str, Command, list[str]]]:
-    """Yield each command below `command`: its full name, itself and its hidden aliases."""
-    if not isinstance(command, TyperGroup):
-        return
-    visible = (child for child in command.commands.values() if not child.hidden)
-    aliased = {name for child in visible for name in aliases(path, child, command.commands)}
-    for name, child in sorted(command.commands.items()):
-        if f"{path} {name}" not in aliased:
-            others = [] if child.hidden else aliases(path, child, command.commands)
-            yield f"{path} {name}", child, others
+def walk(path: str, command: Command) -> Iterator[tuple[str, Command]]:
+    """Yield each command below `command`, with its full name."""
+    if isinstance(command, TyperGroup):
+        for name, child in sorted(command.commands.items()):
+            yield f"{path} {name}", child
             yield from walk(f"{path} {name}", child)
-
-
-def aliases(path: str, command: Command, siblings: Mapping[str, Command]) -> list[str]:
-    """Return the full names of the hidden siblings that run the same function as `command`."""
-    return [
-        f"{path} {name}"
-        for name, other in siblings.items()
-        if other.hidden and inspect.unwrap(other.callback) is inspect.unwrap(command.callback)
-    ]
 
 
 def prose(text: str) -> str:
@@ -111,15 +96,11 @@ def usage(name: str, command: Command) -> str:
     return " ".join(words)
 
 
-def section(
-    name: str, command: Command, old_names: Sequence[str], common: Sequence[tuple[str, str]]
-) -> Iterator[str]:
+def section(name: str, command: Command, common: Sequence[tuple[str, str]]) -> Iterator[str]:
     """Yield the Markdown blocks that describe one command."""
     yield f"{'#' * len(name.split())} {name}"
     yield f"`{usage(name, command)}`"
     yield prose(command.help or "")
-    if old_names:
-        yield f"Also accepted as {', '.join(f'`{old}`' for old in old_names)}."
     rows = [row(parameter) for parameter in command.params if not parameter.hidden]
     if own := [line for line in rows if line not in common]:
         yield table(("argument or option", "description"), own)
@@ -136,14 +117,14 @@ def page() -> str:
     commands = [entry for entry in walk("hvlab", root) if not entry[1].hidden]
     uses = Counter(
         row(parameter)
-        for _, command, _ in commands
+        for _, command in commands
         for parameter in command.params
         if isinstance(parameter, TyperOption)
     )
     common = sorted(option for option, count in uses.items() if count >= COMMON_MIN_COMMANDS)
     overview = [
         (f"[{name.split()[1]}](#{name.replace(' ', '-')})", command.help.split("\n\n")[0])
-        for name, command, _ in commands
+        for name, command in commands
         if len(name.split()) == 2
     ]
     blocks = [
@@ -155,8 +136,8 @@ def page() -> str:
         "Common options follow it. Each command below lists those that it accepts:",
         table(("option", "description"), common),
     ]
-    for name, command, old_names in commands:
-        blocks += section(name, command, old_names, common)
+    for name, command in commands:
+        blocks += section(name, command, common)
     return "\n\n".join(blocks) + "\n"
 
 

@@ -10,7 +10,7 @@ datagram            the same without the length
 A `Hello` is preceded by RELEASE_MARK, a length byte and the sender's release. One cluster runs one
 release, so the `Hello` of another is refused before its fields are decoded.
 
-PROTOCOL_VERSION and its predecessor are supported. The version byte precedes the msgpack data, so a
+The version byte precedes the msgpack data, so a
 mismatch can be reported even if the peer uses another encoding. Decoding arbitrary bytes either
 returns a message or raises `ProtocolError`.
 """
@@ -34,7 +34,6 @@ from protocol.schema import BYTES_MAX, ITEMS_MAX, STRING_CHARS_MAX, Schema
 from protocol.version import VERSION, describe_other_release
 
 PROTOCOL_VERSION = 1
-OLDEST_VERSION = max(1, PROTOCOL_VERSION - 1)
 
 FRAME_BYTES_MAX = 1024 * 1024
 """Excludes the length prefix. Senders split larger content; memory pages use a separate format."""
@@ -53,19 +52,15 @@ _MSGPACK_ERRORS = (ValueError, OverflowError, msgpack.UnpackException)
 
 
 class Registry:
-    """Serialisers for the message classes `kinds`, in each version from `oldest` to `version`."""
+    """Serialisers for the message classes `kinds`."""
 
-    def __init__(self, kinds: tuple[type, ...], version: int, oldest: int) -> None:
+    def __init__(self, kinds: tuple[type, ...]) -> None:
         self.kinds = kinds
-        self.version = version
-        self.oldest = oldest
-        self._by_version = {v: Schema(v).tagged(kinds) for v in range(oldest, version + 1)}
+        self._packs, self._unpacks = Schema().tagged(kinds)
 
-    def encode(self, message: object, version: int | None = None) -> bytes:
-        """Encode `message` as a datagram. Pass `version` for a peer that needs an older one."""
-        version = version or self.version
-        packs, _ = self._serializers(version)
-        pack = packs.get(type(message))
+    def encode(self, message: object) -> bytes:
+        """Encode `message` as a datagram."""
+        pack = self._packs.get(type(message))
         if pack is None:
             raise UnknownMessage(f"{type(message).__name__} is not a message")
         try:
@@ -77,30 +72,26 @@ class Registry:
                 f"{type(message).__name__} has {len(body)} bytes, but the frame limit is "
                 f"{FRAME_BYTES_MAX}: split it"
             )
-        return version.to_bytes(1, "big") + body
+        return PROTOCOL_VERSION.to_bytes(1, "big") + body
 
     def decode(self, data: bytes) -> Any:
         """Decode a datagram, or a frame without its length prefix."""
         if not data:
             raise FrameTruncated("empty frame")
-        _, unpacks = self._serializers(data[0])
+        if data[0] != PROTOCOL_VERSION:
+            raise VersionMismatch(
+                f"the peer uses protocol version {data[0]}, this side supports "
+                f"{PROTOCOL_VERSION}: upgrade the older one"
+            )
         if len(data) > FRAME_BYTES_MAX:
             raise FrameTooBig(f"frame of {len(data)} bytes exceeds the limit of {FRAME_BYTES_MAX}")
         plain = _unpack_untrusted(data[1:])
         if type(plain) is not list or not plain or type(plain[0]) is not str:
             raise BadFrame("expected a list that starts with a message tag")
-        unpack = unpacks.get(plain[0])
+        unpack = self._unpacks.get(plain[0])
         if unpack is None:
             raise UnknownMessage(f"unknown message {plain[0][:40]!r}")
         return unpack(plain)
-
-    def _serializers(self, version: int) -> Any:
-        if serializers := self._by_version.get(version):
-            return serializers
-        raise VersionMismatch(
-            f"the peer uses protocol version {version}, this side supports {self.oldest} to "
-            f"{self.version}: upgrade the older one"
-        )
 
 
 def _unpack_untrusted(body: bytes) -> Any:
@@ -120,12 +111,12 @@ def _unpack_untrusted(body: bytes) -> Any:
         raise BadFrame(f"invalid msgpack: {type(exc).__name__}") from exc
 
 
-MESSAGES = Registry(get_args(Message), PROTOCOL_VERSION, OLDEST_VERSION)
+MESSAGES = Registry(get_args(Message))
 
 
-def encode(message: Message, version: int | None = None) -> bytes:
+def encode(message: Message) -> bytes:
     """Encode `message` as a datagram: version and body, after the release if it is a `Hello`."""
-    data = MESSAGES.encode(message, version)
+    data = MESSAGES.encode(message)
     return _OWN_RELEASE + data if isinstance(message, Hello) else data
 
 
@@ -150,7 +141,7 @@ def _refuse_hello(data: bytes, release: str | None) -> None:
             raise OtherRelease(name, describe_other_release(release, "the coordinator"))
 
 
-def encode_frame(message: Message, version: int | None = None) -> bytes:
+def encode_frame(message: Message) -> bytes:
     """Encode `message` for a byte stream: length, version and body."""
-    data = encode(message, version)
+    data = encode(message)
     return LENGTH.pack(len(data)) + data

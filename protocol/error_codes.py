@@ -314,7 +314,7 @@ class ErrorCode(enum.StrEnum):
     """The Failover Clustering feature cannot be removed from a member."""
 
     NODE_JOINING = "node-joining", 409, TEMPORARY, Win32.CLUSTER_JOIN_IN_PROGRESS
-    NODE_LIVES = "node-lives", 409, LASTING
+    NODE_ALIVE = "node-alive", 409, LASTING
     """Fencing cannot be skipped for a running member."""
 
     NODE_NOT_DRAINED = "node-not-drained", 409, LASTING

@@ -4,11 +4,10 @@ Serialisers are built once per type at import, so encoding needs no reflection. 
 validate equally: a sender refuses what a receiver would reject.
 
 A dataclass becomes the list of its fields in order. Messages and members of a union of dataclasses
-are prefixed with their tag (see `wire_tag`). A field added in protocol version n is declared as
-`field(default=..., metadata={"since": n})` and is omitted from frames of older versions.
+are prefixed with their tag, which is the name of their class.
 
-A last field declared with `metadata={"optional": True}` needs no new version. It is omitted while
-it has its default.
+A last field declared with `metadata={"optional": True}` is omitted while it has its default. That
+keeps frequent reports small, and lets a stored record gain a field.
 
 A field declared with `metadata={"sent": False}` is never sent. The receiver has its default.
 """
@@ -45,16 +44,6 @@ class Serializer(NamedTuple):
 
     pack: Converter
     unpack: Converter
-
-
-def wire_tag(kind: type) -> str:
-    """Return the tag that identifies the dataclass `kind` on the wire.
-
-    It defaults to the class name. A renamed class keeps its released tag by declaring
-    `wire_tag: ClassVar[str] = "OldName"`. The tag is not inherited by subclasses.
-    """
-    tag: str = vars(kind).get("wire_tag", kind.__name__)
-    return tag
 
 
 def _raise_type_mismatch(expected: str, got: object) -> NoReturn:
@@ -193,10 +182,9 @@ def _fixed(items: tuple[Serializer, ...]) -> Serializer:
 
 
 class Schema:
-    """Builds and caches the serialisers of one protocol version."""
+    """Builds and caches serialisers."""
 
-    def __init__(self, version: int) -> None:
-        self.version = version
+    def __init__(self) -> None:
         self._cache: dict[Any, Serializer] = {}
 
     def serializer(self, hint: Any) -> Serializer:
@@ -207,13 +195,13 @@ class Schema:
 
     def tagged(self, kinds: tuple[type, ...]) -> tuple[dict[type, Converter], dict[str, Converter]]:
         """Return the packers by class and the unpackers by wire tag for a union of dataclasses."""
-        assert len({wire_tag(kind) for kind in kinds}) == len(kinds), (
+        assert len({kind.__name__ for kind in kinds}) == len(kinds), (
             "two dataclasses share a wire tag"
         )
         serializers = {kind: self._fields(kind, tag=True) for kind in kinds}
         return (
             {kind: shape.pack for kind, shape in serializers.items()},
-            {wire_tag(kind): shape.unpack for kind, shape in serializers.items()},
+            {kind.__name__: shape.unpack for kind, shape in serializers.items()},
         )
 
     def _build(self, hint: Any) -> Serializer:
@@ -263,18 +251,16 @@ class Schema:
     def _fields(self, kind: Any, tag: bool) -> Serializer:
         hints = typing.get_type_hints(kind)
         names = [
-            field.name
-            for field in dataclasses.fields(kind)
-            if field.metadata.get("since", 0) <= self.version and field.metadata.get("sent", True)
+            field.name for field in dataclasses.fields(kind) if field.metadata.get("sent", True)
         ]
         for field in dataclasses.fields(kind):
             has_default = field.default is not dataclasses.MISSING
             assert field.name in names or has_default, (
-                f"{field.name} was added later and needs a default"
+                f"{field.name} is not sent and needs a default"
             )
         packs = [(name, self.serializer(hints[name]).pack) for name in names]
         unpacks = [(name, self.serializer(hints[name]).unpack) for name in names]
-        head = [wire_tag(kind)] if tag else []
+        head = [kind.__name__] if tag else []
         skip, length = len(head), len(head) + len(names)
 
         def pack(value: Any) -> Any:

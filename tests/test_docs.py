@@ -121,11 +121,7 @@ def test_command_reference_has_every_spelling_but_the_internal_ones(root_command
     sections = re.split(r"^#+ (?=hvlab )", command_reference.page(), flags=re.MULTILINE)[1:]
 
     def check(name: str, command: Any) -> None:
-        matching = [
-            text
-            for text in sections
-            if text.startswith(f"{name}\n") or f"Also accepted as `{name}`" in text
-        ]
+        matching = [text for text in sections if text.startswith(f"{name}\n")]
         if name in internal:
             assert not matching, name
             return

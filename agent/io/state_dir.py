@@ -12,7 +12,6 @@ import msgpack  # type: ignore[import-untyped]
 
 from agent.actions import NodeRecord
 from agent.membership.restart_wait import after_full_stop
-from protocol.codec import PROTOCOL_VERSION
 from protocol.errors import Refused
 from protocol.installation import Installation
 from protocol.io.os_errors import in_words
@@ -22,7 +21,7 @@ from protocol.schema import Schema
 FORMAT = 2
 SPARE = "node.msgpack.spare"
 SPARE_BYTES = 16 * 1024
-_SHAPES = Schema(PROTOCOL_VERSION)
+_SHAPES = Schema()
 _VOTES, _TIMING, _OUTLAST = (
     _SHAPES.serializer(VoteConfig),
     _SHAPES.serializer(Timing),

@@ -12,15 +12,15 @@ import msgpack  # type: ignore[import-untyped]
 
 from protocol.codec import PROTOCOL_VERSION, decode, encode
 from protocol.messages import Heartbeat, HeartbeatAnswer, Message
-from protocol.schema import INT_MAX, NUMBER_MAX, STRING_CHARS_MAX, wire_tag
+from protocol.schema import INT_MAX, NUMBER_MAX, STRING_CHARS_MAX
 
 _VERSION = bytes([PROTOCOL_VERSION])
-_HEARTBEAT_TAG, _ANSWER_TAG = wire_tag(Heartbeat), wire_tag(HeartbeatAnswer)
+_HEARTBEAT_TAG, _ANSWER_TAG = Heartbeat.__name__, HeartbeatAnswer.__name__
 _HEARTBEAT_TYPES = [str, str, str, str, str, int, bool, int]
 _ANSWER_TYPES = [str, str, str, str, str, str, int, int, int, float, float]
 _LAYOUTS: dict[type, tuple[tuple[str], Callable[[Message], tuple[object, ...]]]] = {
     kind: (
-        (wire_tag(kind),),
+        (kind.__name__,),
         operator.attrgetter(*(field.name for field in dataclasses.fields(kind))),
     )
     for kind in (Heartbeat, HeartbeatAnswer)
@@ -53,11 +53,23 @@ def decode_datagram(data: bytes) -> Message:
         return decode(data)
     types = list(map(type, items)) if type(items) is list else None
     if types == _HEARTBEAT_TYPES:
-        tag, cluster, sender, life, to, seq, hears_peer, view = items
+        tag, cluster, sender, incarnation, to, seq, hears_peer, view = items
         if tag == _HEARTBEAT_TAG and seq <= INT_MAX and 0 <= view <= NUMBER_MAX:
-            return Heartbeat(cluster, sender, life, to, seq, hears_peer, view)
+            return Heartbeat(cluster, sender, incarnation, to, seq, hears_peer, view)
     elif types == _ANSWER_TYPES:
-        tag, cluster, sender, life, to, to_life, seq, view, votes, grant_s, witness_s = items
+        (
+            tag,
+            cluster,
+            sender,
+            incarnation,
+            to,
+            to_incarnation,
+            seq,
+            view,
+            votes,
+            grant_s,
+            witness_s,
+        ) = items
         if (
             tag == _ANSWER_TAG
             and seq <= INT_MAX
@@ -66,6 +78,15 @@ def decode_datagram(data: bytes) -> Message:
             and math.isfinite(grant_s + witness_s)
         ):
             return HeartbeatAnswer(
-                cluster, sender, life, to, to_life, seq, view, votes, grant_s, witness_s
+                cluster,
+                sender,
+                incarnation,
+                to,
+                to_incarnation,
+                seq,
+                view,
+                votes,
+                grant_s,
+                witness_s,
             )
     return decode(data)

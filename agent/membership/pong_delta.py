@@ -2,12 +2,12 @@
 
 from dataclasses import replace
 
-from protocol.messages import ACCEPTS_DELTA, Pong, PongDelta
+from protocol.messages import Pong, PongDelta
 
 
 def as_delta(pong: Pong, previous: Pong | None) -> Pong:
-    """Return `pong` as a delta to `previous`, if the leader accepts one. Both are full reports."""
-    if previous is None or not pong.seq & ACCEPTS_DELTA:
+    """Return `pong` as a delta to `previous`, if there is one. Both are full reports."""
+    if previous is None:
         return pong
     changed, removed = [], {}
     if pong.vms != previous.vms:

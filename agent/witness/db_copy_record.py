@@ -7,7 +7,6 @@ so a delayed writer can never replace a newer copy.
 from dataclasses import dataclass
 from typing import Any, Protocol
 
-from protocol.codec import PROTOCOL_VERSION
 from protocol.names import ClusterId, Term
 from protocol.schema import Schema
 
@@ -42,7 +41,7 @@ class CopyStore(Protocol):
         """Return the newest copy. If it is unreadable, raise instead of returning an older one."""
 
 
-_VERSION_SCHEMA = Schema(PROTOCOL_VERSION).serializer(CopyVersion)
+_VERSION_SCHEMA = Schema().serializer(CopyVersion)
 
 
 def pack_copy_version(name: CopyVersion) -> list[Any]:

@@ -8,7 +8,6 @@ from collections.abc import Collection
 from dataclasses import dataclass
 from typing import Any, Protocol
 
-from protocol.codec import PROTOCOL_VERSION
 from protocol.names import (
     ClusterId,
     Incarnation,
@@ -55,7 +54,7 @@ class WitnessStore(Protocol):
         """
 
 
-_SHAPES = Schema(PROTOCOL_VERSION)
+_SHAPES = Schema()
 _RECORD = _SHAPES.serializer(WitnessRecord)
 
 

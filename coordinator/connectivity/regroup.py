@@ -140,7 +140,7 @@ class Regroup:
         self.to_remove: frozenset[NodeName] = frozenset()
         """The members to remove, once the phase is DONE."""
 
-        self.lives: dict[Incarnation, float] = {}
+        self.member_since: dict[Incarnation, float] = {}
         """When each incarnation became a member."""
 
         self.confirmed: set[Incarnation] = set()
@@ -180,7 +180,7 @@ class Regroup:
 
     def is_confirmed(self, incarnation: Incarnation) -> bool:
         """Return whether the incarnation's links are confirmed, or cannot be confirmed at all."""
-        return incarnation in self.confirmed or not self.lives or self.phase is Phase.STUCK
+        return incarnation in self.confirmed or not self.member_since or self.phase is Phase.STUCK
 
     def _all_reported(self, graph: LinkGraph) -> bool:
         """Return whether every responsive member has reported since the graph last changed."""

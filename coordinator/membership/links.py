@@ -96,7 +96,7 @@ def track_members(state: CoreState, gone: Set[NodeName]) -> None:
     if row is None or committed is None:
         return
     members = tuple(member for member in row.view.members if member.node not in gone)
-    member_since = state.regroup.lives
+    member_since = state.regroup.member_since
     first = not member_since
     current = {m.incarnation for m in committed.members}
     for incarnation in [incarnation for incarnation in member_since if incarnation not in current]:
@@ -140,7 +140,7 @@ def in_grace_period(state: CoreState, member: Member) -> bool:
     then needs a heartbeat in each direction. A node that has never had a view started without the
     cluster's timing, and waits according to the default timing.
     """
-    since = state.regroup.lives.get(member.incarnation)
+    since = state.regroup.member_since.get(member.incarnation)
     agent = state.agents.by_incarnation(member.node, member.incarnation)
     grace_s = state.cache.quiet_period_s
     if agent is not None and agent.view == 0:

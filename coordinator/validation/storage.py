@@ -187,8 +187,6 @@ def file_system(facts: Facts) -> Finding:
         read = sum(view.content is not DiskContent.UNKNOWN for _, view in views)
         result.examine(_subject(facts, disk), read, "contents")
         contents = {view.content for _, view in views}
-        if contents - {DiskContent.BLANK, DiskContent.UNKNOWN}:
-            contents.discard(DiskContent.BLANK)  # an agent before 0.3.0 does not read it again
         if DiskContent.DAMAGED in contents:
             result.fail(f"Disk {facts.number(disk)} holds a volume that cannot be mounted.")
         elif read:

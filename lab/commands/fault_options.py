@@ -18,7 +18,6 @@ DirectionOption = Annotated[
     str,
     typer.Option(
         "--direction",
-        "--way",
         metavar="both|out|in",
         help="Direction of the traffic, as seen from the target.",
     ),

@@ -43,7 +43,7 @@ from lab.commands.labs import (
     unreachable_compose_project,
 )
 from lab.common.errors import UnknownNode
-from lab.faults.catalog import find
+from lab.faults.catalog import CATALOG
 from lab.process.home import FAULT_LIST, LabRecord
 from protocol.naming import same_name
 from protocol.units import plural
@@ -77,7 +77,7 @@ class FaultsByName(TyperGroup):
     """Reads `hvlab fault NAME` as `hvlab fault add NAME`, unless NAME has a subcommand."""
 
     def resolve_command(self, ctx: Any, args: list[str]) -> Any:
-        is_fault = args[0] not in self.commands and find(args[0]) is not None
+        is_fault = args[0] not in self.commands and CATALOG.get(args[0]) is not None
         return super().resolve_command(ctx, ["add", *args] if is_fault else args)
 
 
@@ -222,11 +222,10 @@ def pause_agent_command(
 
 
 @fault.command("unpause", epilog=examples("hvlab fault unpause node2"))
-@fault.command("resume", epilog=examples("hvlab fault unpause node2"), hidden=True)
 def resume_command(
     target: Target, no_wait: NoWait = False, name: LabName = None, as_json: Json = False
 ) -> None:
-    """Resume a paused process with SIGCONT. Alias: resume.
+    """Resume a paused process with SIGCONT.
 
     If no other fault is active, wait until the cluster has settled.
     """
@@ -312,22 +311,19 @@ PACKET_LOSS_EXAMPLES = examples("hvlab fault packet-loss node1 --network csv --f
 
 
 @fault.command("packet-loss", epilog=PACKET_LOSS_EXAMPLES)
-@fault.command("lose", epilog=PACKET_LOSS_EXAMPLES, hidden=True)
 @with_options(LINK_OPTIONS, ALIAS_TIMING_OPTIONS)
 def lose_command(
     target: LinkTarget,
     share: Annotated[
         str,
-        typer.Option(
-            "--fraction", "--share", help="Fraction of packets to drop, such as 20% or 0.2."
-        ),
+        typer.Option("--fraction", help="Fraction of packets to drop, such as 20% or 0.2."),
     ] = "20%",
     *,
     options: Options,
     name: LabName = None,
     as_json: Json = False,
 ) -> None:
-    """Drop a fraction of a host's packets until healed. Alias: lose.
+    """Drop a fraction of a host's packets until healed.
 
     TCP connections see the loss as delay. Needs the netns fabric, or loopback with hvlab up
     --relay.

@@ -15,7 +15,7 @@ from lab.commands.fault_adding import HEALED, choose_fault, wait_for_recovery
 from lab.commands.fault_options import EFFECT_OPTIONS, FaultName, with_options
 from lab.commands.faults import fault
 from lab.commands.labs import LabName, as_in_lab, find_api, print_json, progress_printer, reach_lab
-from lab.faults.catalog import CATALOG, FaultType, find
+from lab.faults.catalog import CATALOG, FaultType
 from lab.process.home import LabRecord
 
 if TYPE_CHECKING:
@@ -46,15 +46,14 @@ def list_faults(
         entry = CATALOG[name]
         fabrics = (*(["simulated"] if entry.is_simulated else []), "loopback", "netns")
         fabrics += ("compose",) if live.works_in_compose else ()
-        rows[entry.alias or name] = {  # programs rely on the older names as keys
+        rows[name] = {
             "name": name,
             "does": entry.summary,
             "hits": live.target_kind.value,
             "needs": live.needs,
             "fabrics": fabrics,
         }
-        summary = entry.summary + (f" Alias: {entry.alias}." if entry.alias else "")
-        table.add_row(name, live.target_kind.value, summary, live.needs, ", ".join(fabrics))
+        table.add_row(name, live.target_kind.value, entry.summary, live.needs, ", ".join(fabrics))
     if as_json:
         print_json({"faults": rows, "roles": ROLES})
         return
@@ -105,7 +104,7 @@ def inject(
     lab: LabName = None,
     as_json: Json = False,
 ) -> None:
-    """Inject a fault for a while, heal it, and verify both steps. Alias: strike.
+    """Inject a fault for a while, heal it, and verify both steps.
 
     Ctrl-C heals it at once. Exits with 4 if the effect or the healing could not be verified.
     """
@@ -140,11 +139,11 @@ def inject(
 
 
 def live_fault_name(name: str, command: str) -> str:
-    """Resolve a name or alias. Raises UsageError unless a running lab can have the fault."""
+    """Return the name. Raises UsageError unless a running lab can have the fault."""
     from lab.faults.live import LIVE_FAULTS  # deferred: slow to import
     from lab.topology.marked_yaml import did_you_mean
 
-    fault = find(name)
+    fault = CATALOG.get(name)
     if fault is None:
         raise UsageError(f"unknown fault {name!r}: {did_you_mean(name, LIVE_FAULTS)}")
     if fault.name not in LIVE_FAULTS:
@@ -211,4 +210,3 @@ def add_to(_app: typer.Typer) -> None:
         "hvlab fault inject cancel-twice",
     )
     fault.command("inject", epilog=epilog)(inject)
-    fault.command("strike", epilog=epilog, hidden=True)(inject)

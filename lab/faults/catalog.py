@@ -6,7 +6,7 @@ The backends implement the faults under these names:
 * simulated: `lab.verify.simulation.faults` for seeds, `tests.rigs.sim.matrix.rows` for the
   matrix, `lab.verify.scenarios.simulated.runner` for scripts.
 
-Not every fault has both backends. The older spellings of scripts are in
+Not every fault has both backends. The synonyms of scripts are in
 `lab.verify.scenarios.aliases`.
 """
 
@@ -24,9 +24,6 @@ class FaultType:
 
     simulation_id: str = ""
     """The stable `fault` value in the JSON of the fault matrix; empty if not in the matrix."""
-
-    alias: str = ""
-    """An older name that `hvlab fault inject` accepts, too."""
 
     @property
     def is_simulated(self) -> bool:
@@ -46,16 +43,14 @@ _FAULT_TYPES = (
         "SIGSTOP a node with its guests, a coordinator or the SAN.",
         script="pause PROGRAM",
         simulation_id="freeze node",
-        alias="machine-sleep",
     ),
     FaultType(
         "pause-agent",
         "SIGSTOP a node's agent, but not its guests.",
         script="pause-agent PROGRAM",
         simulation_id="freeze agent",
-        alias="sleep",
     ),
-    FaultType("starve-cpu", "Let a node's agent run only a fifth of the time.", alias="starve"),
+    FaultType("starve-cpu", "Let a node's agent run only a fifth of the time."),
     FaultType(
         "kill-guest",
         "SIGKILL the process of a VM.",
@@ -122,7 +117,6 @@ _FAULT_TYPES = (
     FaultType(
         "oscillating-clock",
         "Switch a node's clock between fast and slow twice a second.",
-        alias="restless-clock",
     ),
     FaultType(
         "step-wall-clock",
@@ -199,7 +193,6 @@ _FAULT_TYPES = (
         "Make the witness unreachable for all nodes.",
         script="witness-down",
         simulation_id="witness down",
-        alias="no-witness",
     ),
     FaultType(
         "cut-witness",
@@ -218,7 +211,6 @@ _FAULT_TYPES = (
         "Reset a node's connections to the SAN and refuse new ones.",
         script="cut-san NODE",
         simulation_id="lose path",
-        alias="lost-paths",
     ),
     FaultType(
         "cut-san-path",
@@ -236,7 +228,6 @@ _FAULT_TYPES = (
         "SIGSTOP the SAN.",
         script="pause-san",
         simulation_id="pause san",
-        alias="san-sleep",
     ),
     FaultType("slow-san", "Delay every SAN command.", simulation_id="slow disk"),
     FaultType(
@@ -311,15 +302,7 @@ _FAULT_TYPES = (
     FaultType("migrate-back", "Request a migration back to the source.", simulation_id="send back"),
     FaultType("drain-source", "Drain the source of a migration.", simulation_id="drain source"),
     FaultType("drain-target", "Drain the target of a migration.", simulation_id="drain target"),
-    FaultType(
-        "stalled-readers", "Open 20 event streams and read none of them.", alias="deaf-readers"
-    ),
+    FaultType("stalled-readers", "Open 20 event streams and read none of them."),
 )
 
 CATALOG = {fault.name: fault for fault in _FAULT_TYPES}
-
-
-def find(name: str) -> FaultType | None:
-    """Return the fault with this standard name or alias, or None."""
-    aliases = {fault.alias: fault for fault in _FAULT_TYPES if fault.alias}
-    return CATALOG.get(name) or aliases.get(name)

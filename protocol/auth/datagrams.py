@@ -23,7 +23,7 @@ from hmac import compare_digest
 from protocol.auth.failures import Problem
 from protocol.auth.handshake import Rejected
 from protocol.auth.secret import TAG_BYTES, ClusterSecret
-from protocol.codec import OLDEST_VERSION, PROTOCOL_VERSION
+from protocol.codec import PROTOCOL_VERSION
 
 Address = tuple[str, int]
 
@@ -167,7 +167,7 @@ def is_sealed(datagram: bytes) -> bool:
 def _diagnose(datagram: bytes) -> Problem:
     if is_sealed(datagram):
         return Problem.WRONG_SECRET
-    is_plain = bool(datagram) and OLDEST_VERSION <= datagram[0] <= PROTOCOL_VERSION
+    is_plain = bool(datagram) and datagram[0] == PROTOCOL_VERSION
     return Problem.PEER_LACKS_SECRET if is_plain else Problem.NOT_HVLAB
 
 

@@ -17,7 +17,7 @@ TREE_BYTES_MAX = 768 << 10
 
 FOLDER = "checkpoints"
 TREE_FILE = "tree.json"
-_SCHEMA = Schema(1)
+_SCHEMA = Schema()
 _LAYER_NAME = re.compile(r"[0-9]{1,19}-[0-9]{1,3}\.avhd")
 _FILE = re.compile(
     rf"[^/]/{FOLDER}/(tree\.json|{_LAYER_NAME.pattern}|[0-9]+/(memory\.vhd|state\.json))$", re.I

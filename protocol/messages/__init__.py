@@ -5,9 +5,6 @@ Start with orders.py (coordinator to agent), reports.py (agent to coordinator) a
 
 A message that carries authority inherits `Header`, and adds the epoch and attempt for VMs and
 migrations. Receivers reject stale ones.
-
-Tags, field order and enum values are part of the wire format. A class that is renamed keeps its tag
-through `wire_tag`.
 """
 
 # Every name imported here is exported. pyproject.toml tells mypy the same.
@@ -48,7 +45,6 @@ from protocol.messages.migration import (
     StreamHello,
 )
 from protocol.messages.orders import (
-    ACCEPTS_DELTA,
     Arbitrate,
     Decided,
     DropState,

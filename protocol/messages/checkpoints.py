@@ -1,6 +1,6 @@
 """Control link messages for checkpoints."""
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 
 from protocol.checkpoints.jobs import Job
 from protocol.checkpoints.tree import Tree
@@ -27,7 +27,7 @@ class RunCheckpointJob(Header):
     is_live: bool
     merges: bool
     tree: Tree | None = None
-    is_cancelled: bool = field(default=False, metadata={"optional": True})
+    is_cancelled: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,7 +45,7 @@ class CheckpointJobEnded(Header):
     tree: Tree | None
     reason: str = ""
     is_saved: bool = False
-    is_unchanged: bool = field(default=False, metadata={"optional": True})
+    is_unchanged: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -103,13 +103,13 @@ class RunDiskJob(Header):
 
     job: int
     steps: tuple[VhdStep, ...]
-    is_inherited: bool = field(default=False, metadata={"optional": True})
+    is_inherited: bool = False
     """An earlier leader opened the job.
 
     The node must not run the job unless the node has already begun it.
     """
 
-    is_cancelled: bool = field(default=False, metadata={"optional": True})
+    is_cancelled: bool = False
     """Stop the job, unless it has reached its commit."""
 
 
@@ -147,4 +147,4 @@ class DiskJobEnded(Header):
     reason: str = ""
     error: str = ""
     facts: VhdFacts | None = None
-    effect: Effect = field(default=Effect.NONE, metadata={"optional": True})
+    effect: Effect = Effect.NONE

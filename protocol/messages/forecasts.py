@@ -1,6 +1,6 @@
 """Messages for sampling a guest's writes and predicting the cost of migrating it."""
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 
 from protocol.messages.header import Header
 from protocol.migration_options import DEFAULT_MIGRATION_OPTIONS, MigrationOptions
@@ -74,7 +74,7 @@ class SampleWrites(Header):
     longest_s: float
     options: MigrationOptions = DEFAULT_MIGRATION_OPTIONS
     known: tuple[Window, ...] = ()
-    is_brief: bool = field(default=False, metadata={"optional": True})
+    is_brief: bool = False
     """Do not repeat the windows, because a drain waits for the reply."""
 
 

@@ -1,6 +1,6 @@
 """Messages that change a node's installation. The node need not be in a cluster."""
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 
 from protocol.installation import Installation, Management
 from protocol.messages.header import Header
@@ -18,7 +18,7 @@ class ChangeInstallation(Header):
     request: int
     clustering: bool | None = None
     management: tuple[tuple[Management, bool], ...] = ()
-    personality: Personality | None = field(default=None, metadata={"optional": True})
+    personality: Personality | None = None
 
 
 @dataclass(frozen=True, slots=True)

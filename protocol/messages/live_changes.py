@@ -1,6 +1,6 @@
 """Messages that change the specification of a running VM."""
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 
 from protocol.messages.header import Header
 from protocol.names import Epoch, VmName, VmSpec
@@ -14,10 +14,10 @@ class ReconfigureVm(Header):
     epoch: Epoch
     revision: int
     spec: VmSpec
-    is_hot_plug: bool = field(default=False, metadata={"optional": True})
+    is_hot_plug: bool = False
     """The disks and the memory size change too. A failure is final, and has changed nothing."""
 
-    old_name: VmName | None = field(default=None, metadata={"optional": True})
+    old_name: VmName | None = None
     """The guest may still run under this name, at an earlier epoch."""
 
 

@@ -3,7 +3,7 @@
 The query is a special form of `SampleWrites`.
 """
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 
 from protocol.messages.forecasts import PathEstimate, SampleWrites, Spread
 from protocol.messages.header import Header
@@ -52,10 +52,10 @@ class PageStates:
     round_s: float = 0.0
     round_sent_pages: int = 0
     round_written_pages: int = 0
-    unused: bytes = field(default=b"", metadata={"optional": True})
+    unused: bytes = b""
     """Like `dirty`, for the pages that are not in use and need no transfer. Empty for none."""
 
-    unused_pages: int = field(default=0, metadata={"optional": True})
+    unused_pages: int = 0
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,7 +1,6 @@
 """Messages between the source and the target of a live migration, over TCP."""
 
 from dataclasses import dataclass
-from typing import ClassVar
 
 from protocol.names import (
     AttemptId,
@@ -20,8 +19,6 @@ class StreamHello:
     Stream 0 is the control stream; streams 1 to n carry pages. `generation` is the connection
     generation, which counts the source's reconnects. After a reconnect the rest of `round` follows.
     """
-
-    wire_tag: ClassVar[str] = "Greeting"
 
     cluster: ClusterId
     attempt: AttemptId
@@ -44,8 +41,6 @@ class StreamAccepted:
     In connection generation `generation` this stream delivered `rounds` complete rounds and
     `batches` batches of the next one, all of which are in the target's memory.
     """
-
-    wire_tag: ClassVar[str] = "Greeted"
 
     attempt: AttemptId
     stream: int

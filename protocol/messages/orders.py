@@ -1,7 +1,6 @@
 """Control link messages from the coordinator to an agent."""
 
-from dataclasses import dataclass, field
-from typing import ClassVar
+from dataclasses import dataclass
 
 from protocol.messages.header import Header
 from protocol.migration_options import DEFAULT_MIGRATION_OPTIONS, MigrationOptions
@@ -36,8 +35,6 @@ class Welcome(Header):
 class HelloRejected:
     """The coordinator rejects the agent's `Hello`. `reason` is a full sentence."""
 
-    wire_tag: ClassVar[str] = "TurnedAway"
-
     reason: str
 
 
@@ -48,14 +45,6 @@ class ProposeView:
     view: View
 
 
-ACCEPTS_DELTA = 1 << 48
-"""A flag in `Ping.seq`: the leader has the agent's last `Pong`, so the next may be a delta.
-
-It is not a field of its own, because agents of 0.1.0 would reject that. They echo the flag and
-send a full report.
-"""
-
-
 @dataclass(frozen=True, slots=True)
 class Ping:
     """A leadership check. A leader resigns if no quorum answers within one lease period."""
@@ -63,11 +52,14 @@ class Ping:
     cluster: ClusterId
     term: Term
     seq: int
-    keep_s: float = field(default=0.0, metadata={"optional": True})
+    keep_s: float = 0.0
     """With compute resiliency: how long a node without a lease keeps its paused guests."""
 
-    witness_failed: bool = field(default=False, metadata={"optional": True})
+    witness_failed: bool = False
     """The witness's resource is Failed and waits for its retry, so no node may use the witness."""
+
+    accepts_delta: bool = False
+    """The leader has the agent's last `Pong`, so the next may be a delta."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,7 +70,7 @@ class Arbitrate(Header):
     """
 
     votes: VoteConfig
-    leaving: tuple[Incarnation, ...] = field(default=(), metadata={"optional": True})
+    leaving: tuple[Incarnation, ...] = ()
     """Holders that leave on purpose. The witness is taken from them without waiting."""
 
 
@@ -98,8 +90,6 @@ class WriteWitnessCopy(Header):
     The copy holds all rows except the event log, as of `revision`.
     """
 
-    wire_tag: ClassVar[str] = "KeepCopy"
-
     revision: int
     part: int
     parts: int
@@ -109,8 +99,6 @@ class WriteWitnessCopy(Header):
 @dataclass(frozen=True, slots=True)
 class ReadWitnessCopy(Header):
     """Request the database copy on the disk witness. Read-only, so accepted in any term."""
-
-    wire_tag: ClassVar[str] = "WantCopy"
 
 
 @dataclass(frozen=True, slots=True)
@@ -137,7 +125,7 @@ class StartVm(Header):
     vm: VmName
     epoch: Epoch
     spec: VmSpec
-    kept_epoch: Epoch = field(default=Epoch(0), metadata={"optional": True})
+    kept_epoch: Epoch = Epoch(0)
     """If not 0, resume the guest that the node has kept at this or a later epoch."""
 
 
@@ -186,10 +174,10 @@ class Reserve(Header):
     verify: Verify
     max_concurrent: int = 1
     source_certificate: bytes = b""
-    is_paused: bool = field(default=False, metadata={"optional": True})
+    is_paused: bool = False
     """The guest keeps the hold `SUSPEND` on the target."""
 
-    checks_memory: bool = field(default=False, metadata={"optional": True})
+    checks_memory: bool = False
     """Report the digest of the memory in `Ended`."""
 
 
@@ -213,7 +201,7 @@ class Migrate(Header):
     rates: tuple[tuple[NetworkName, int], ...] = ()
     max_concurrent: int = 1
     target_certificate: bytes = b""
-    checks_memory: bool = field(default=False, metadata={"optional": True})
+    checks_memory: bool = False
     """Report the digest of the memory in `Ended`."""
 
     def rate_on(self, network: NetworkName) -> int:

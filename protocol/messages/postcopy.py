@@ -5,7 +5,6 @@ its first page. The bitmap of a large VM is split over several messages.
 """
 
 from dataclasses import dataclass
-from typing import ClassVar
 
 from protocol.messages.reports import RoundRecord
 from protocol.names import AttemptId, ClusterId, Epoch, Incarnation, VmName
@@ -24,8 +23,6 @@ class MissingPages:
 class DiscardRequest:
     """All pages dirty so far have been listed: discard them. Sent on the control stream (S7)."""
 
-    wire_tag: ClassVar[str] = "MissingNamed"
-
     attempt: AttemptId
 
 
@@ -36,8 +33,6 @@ class DiscardReply:
     If `reason` is set, it cannot run with missing pages, and the source aborts.
     """
 
-    wire_tag: ClassVar[str] = "MissingTaken"
-
     attempt: AttemptId
     pages: int
     reason: str = ""
@@ -46,8 +41,6 @@ class DiscardReply:
 @dataclass(frozen=True, slots=True)
 class PostcopyHello:
     """The first frame on the page request connection, with the credentials of `StreamHello`."""
-
-    wire_tag: ClassVar[str] = "PullGreeting"
 
     cluster: ClusterId
     attempt: AttemptId
@@ -66,8 +59,6 @@ class OutstandingPages:
     is not the last says that a slow batch is still arriving.
     """
 
-    wire_tag: ClassVar[str] = "PagesLacking"
-
     attempt: AttemptId
     first: int
     bitmap: bytes
@@ -80,8 +71,6 @@ class PageRequest:
 
     Without pages, it acknowledges the next batch.
     """
-
-    wire_tag: ClassVar[str] = "PagesWanted"
 
     attempt: AttemptId
     pages: tuple[int, ...]

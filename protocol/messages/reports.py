@@ -1,7 +1,6 @@
 """Control link messages from an agent to the coordinator."""
 
 from dataclasses import dataclass, field
-from typing import ClassVar
 
 from protocol.installation import DEFAULT_INSTALLATION, Installation
 from protocol.messages.header import Header
@@ -163,12 +162,12 @@ class Pong(Header):
     vms: tuple[VmReport, ...]
     witness: WitnessStatus | None = None
     cached_images: tuple[CachedImage, ...] = ()
-    delta: PongDelta | None = field(default=None, metadata={"optional": True})
-    no_carrier: tuple[NetworkName, ...] = field(default=(), metadata={"optional": True})
-    lease_gap_s: float = field(default=0.0, metadata={"optional": True})
+    delta: PongDelta | None = None
+    no_carrier: tuple[NetworkName, ...] = ()
+    lease_gap_s: float = 0.0
     """The length of the guests' pauses for lack of a lease that ended since the last report."""
 
-    linux_tracking: LinuxTracking = field(default=LinuxTracking.KERNEL, metadata={"optional": True})
+    linux_tracking: LinuxTracking = LinuxTracking.KERNEL
 
 
 @dataclass(frozen=True, slots=True)
@@ -209,8 +208,6 @@ class WitnessRetired(Header):
 class WitnessCopyWritten(Header):
     """The database copy of `revision` is on the disk witness, unless `reason` is set."""
 
-    wire_tag: ClassVar[str] = "CopyKept"
-
     revision: int
     reason: str = ""
 
@@ -221,8 +218,6 @@ class WitnessCopyPart(Header):
 
     If `parts` is 0, no copy is available and `reason` says why.
     """
-
-    wire_tag: ClassVar[str] = "CopyOffered"
 
     copy_term: Term
     revision: int
@@ -249,13 +244,13 @@ class VmStopped(Header):
     epoch: Epoch
     reason: str = ""
     saved: bool = False
-    has_run: bool = field(default=False, metadata={"optional": True})
+    has_run: bool = False
     """In the answer to a start: the guest has already run and ended at this epoch."""
 
-    powered_off: bool = field(default=False, metadata={"optional": True})
+    powered_off: bool = False
     """The guest has turned itself off, which is no failure. `reason` is then `POWERED_OFF`."""
 
-    cause: str = field(default="", metadata={"optional": True})
+    cause: str = ""
     """A code of `protocol.failure_causes`, if one applies."""
 
 
@@ -385,8 +380,6 @@ class CommitRequest(Header):
     `Ended`, so that they do not prolong the blackout.
     """
 
-    wire_tag: ClassVar[str] = "Consented"
-
     attempt: AttemptId
     vm: VmName
     epoch: Epoch
@@ -396,15 +389,13 @@ class CommitRequest(Header):
 class AttemptAbandoned(Header):
     """One side abandoned the attempt before the commit request. The guest stays on the source."""
 
-    wire_tag: ClassVar[str] = "GaveUp"
-
     attempt: AttemptId
     vm: VmName
     epoch: Epoch
     is_source: bool
     step: Step
     reason: str
-    cause: str = field(default="", metadata={"optional": True})
+    cause: str = ""
     """A code of `protocol.failure_causes`, if one applies."""
 
 
@@ -426,11 +417,11 @@ class Ended(Header):
     rounds: tuple[RoundRecord, ...] = ()
     stop_reason: str = ""
     waited_s: float = 0.0
-    digest: bytes = field(default=b"", metadata={"optional": True})
+    digest: bytes = b""
     """The digest of all the memory that this side handed over or received, if that was ordered."""
 
-    stopped_at_limit: bool = field(default=False, metadata={"optional": True})
+    stopped_at_limit: bool = False
     """From the source: pre-copy ended at a limit instead of converging."""
 
-    prepared_s: float | None = field(default=None, compare=False, metadata={"optional": True})
+    prepared_s: float | None = field(default=None, compare=False)
     """From the target of a commit: the time from its last confirmation until it heard of that."""

@@ -3,8 +3,7 @@
 See "shared volumes" in docs/internals/protocol.md for when each order may be sent.
 """
 
-from dataclasses import dataclass, field
-from typing import ClassVar
+from dataclasses import dataclass
 
 from protocol.disks import (
     DiskId,
@@ -111,15 +110,15 @@ class RemoveFiles(Header):
     epoch: Epoch
     vm: VmName
     vm_epoch: Epoch
-    keep: tuple[str, ...] = field(default=(), metadata={"optional": True})
-    is_file: bool = field(default=False, metadata={"optional": True})
-    only: tuple[str, ...] = field(default=(), metadata={"optional": True})
+    keep: tuple[str, ...] = ()
+    is_file: bool = False
+    only: tuple[str, ...] = ()
     """If not empty, nothing is removed but these files, and hvlab's own in these folders."""
 
-    nodes_without_children: tuple[NodeName, ...] = field(default=(), metadata={"optional": True})
+    nodes_without_children: tuple[NodeName, ...] = ()
     """As in `VmSpec`, for the files that are to be removed."""
 
-    abandoned_children: tuple[str, ...] = field(default=(), metadata={"optional": True})
+    abandoned_children: tuple[str, ...] = ()
     """Disks on evicted nodes that an operator has given up. Their records keep no file."""
 
 
@@ -131,8 +130,6 @@ class VolumeLocation(Header):
     pauses the volume's guests during an outage, and their files outlast a preempted key.
     """
 
-    wire_tag: ClassVar[str] = "VolumeAt"
-
     disk: DiskId
     volume: VolumeName
     root: str
@@ -140,16 +137,14 @@ class VolumeLocation(Header):
     owner: Member | None
     mode: VolumeMode
     networks: tuple[NetworkName, ...]
-    is_resilient: bool = field(default=False, metadata={"optional": True})
-    save_reserves: tuple[tuple[VmName, int], ...] = field(default=(), metadata={"optional": True})
+    is_resilient: bool = False
+    save_reserves: tuple[tuple[VmName, int], ...] = ()
     """For the owner: the bytes to keep for the saved state in each of these VM folders."""
 
 
 @dataclass(frozen=True, slots=True)
 class VolumeRemoved(Header):
     """The disk is no longer a shared volume. Remove its folder."""
-
-    wire_tag: ClassVar[str] = "VolumeGone"
 
     disk: DiskId
     volume: VolumeName
@@ -264,10 +259,10 @@ class FilesRemoved(Header):
     vm: VmName
     vm_epoch: Epoch
     reason: str = ""
-    others: tuple[str, ...] = field(default=(), metadata={"optional": True})
+    others: tuple[str, ...] = ()
     """Up to `OTHER_FILES_MAX` files that stay, besides those in `keep`."""
 
-    children: tuple[RecordedChild, ...] = field(default=(), metadata={"optional": True})
+    children: tuple[RecordedChild, ...] = ()
     """Up to `OTHER_FILES_MAX` disks whose parents would otherwise have been removed."""
 
 

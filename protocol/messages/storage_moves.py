@@ -4,7 +4,7 @@ The store decides whether the old or the new files are authoritative. The guaran
 are in docs/internals/csv.md.
 """
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 
 from protocol.messages.header import Header
 from protocol.names import Epoch, VmName, VmSpec
@@ -40,7 +40,7 @@ class StorageProgress(Header):
     move: int
     copied_bytes: int
     total_bytes: int
-    target_was_free: bool = field(default=False, metadata={"optional": True})
+    target_was_free: bool = False
     """The node found no file at the target paths, so what lies there now is the move's own."""
 
 
@@ -64,7 +64,7 @@ class StorageMoveFailed(Header):
     epoch: Epoch
     move: int
     reason: str
-    target_was_free: bool = field(default=False, metadata={"optional": True})
+    target_was_free: bool = False
 
 
 @dataclass(frozen=True, slots=True)

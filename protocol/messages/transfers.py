@@ -1,6 +1,6 @@
 """Control link messages for exporting and importing VMs that are off."""
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 
 from protocol.checkpoints.tree import Tree
 from protocol.messages.header import Header
@@ -21,14 +21,14 @@ class TransferFiles(Header):
     spec: VmSpec
     folder: str
     is_import: bool
-    target: VmSpec | None = field(default=None, metadata={"optional": True})
-    settings: tuple[tuple[str, bytes], ...] = field(default=(), metadata={"optional": True})
+    target: VmSpec | None = None
+    settings: tuple[tuple[str, bytes], ...] = ()
     """Names and JSON values for an export."""
 
-    tree: Tree | None = field(default=None, metadata={"optional": True})
+    tree: Tree | None = None
     """The checkpoints of a VM without a home."""
 
-    is_inherited: bool = field(default=False, metadata={"optional": True})
+    is_inherited: bool = False
     """As in `RunDiskJob`."""
 
 
@@ -61,11 +61,11 @@ class TransferEnded(Header):
     vm: VmName
     transfer: int
     reason: str = ""
-    tree: Tree | None = field(default=None, metadata={"optional": True})
+    tree: Tree | None = None
     """The checkpoints that an import has brought."""
 
-    target_was_free: bool = field(default=False, metadata={"optional": True})
+    target_was_free: bool = False
     """Repeats what a `TransferProgress` implies, in case that was lost."""
 
-    export_id: str = field(default="", metadata={"optional": True})
+    export_id: str = ""
     """The id in the export that was written or read."""

@@ -6,7 +6,6 @@ stream data.
 """
 
 from dataclasses import dataclass
-from typing import ClassVar
 
 from protocol.names import Epoch
 
@@ -30,8 +29,6 @@ class TunnelOpen:
     that it knows.
     """
 
-    wire_tag: ClassVar[str] = "PluggedIn"
-
     address: str
     epoch: Epoch
     until_s: float
@@ -42,16 +39,12 @@ class TunnelOpen:
 class TunnelRenew:
     """Extends the time until which the guest may run."""
 
-    wire_tag: ClassVar[str] = "Renewed"
-
     until_s: float
 
 
 @dataclass(frozen=True, slots=True)
 class TunnelResumed:
     """The relay's reply to `TunnelOpen`. Connections that are not listed have been closed."""
-
-    wire_tag: ClassVar[str] = "Rehomed"
 
     clients: tuple[ClientOffset, ...]
 
@@ -62,8 +55,6 @@ class TunnelData:
 
     `ack` is the number of bytes read in the opposite direction.
     """
-
-    wire_tag: ClassVar[str] = "Carried"
 
     client: int
     offset: int

@@ -4,8 +4,7 @@ None of them needs a cluster, because nodes are validated before one is formed.
 """
 
 import enum
-from dataclasses import dataclass, field
-from typing import ClassVar
+from dataclasses import dataclass
 
 from protocol.disks import DiskContent, DiskId
 from protocol.messages.header import Header
@@ -44,8 +43,6 @@ class InventorySection:
 class CollectInventory:
     """Collect the inventory of the host and of all visible disks."""
 
-    wire_tag: ClassVar[str] = "LookAround"
-
 
 @dataclass(frozen=True, slots=True)
 class Peer:
@@ -58,8 +55,6 @@ class Peer:
 @dataclass(frozen=True, slots=True)
 class ProbePeers:
     """Test connectivity from each local address to each address of `peers`."""
-
-    wire_tag: ClassVar[str] = "ReachPeers"
 
     peers: tuple[Peer, ...]
 
@@ -113,8 +108,6 @@ class DiskTest:
 class RunDiskTests:
     """Run all `tests` concurrently. Disks that this node uses for the cluster are refused."""
 
-    wire_tag: ClassVar[str] = "TryDisks"
-
     tests: tuple[DiskTest, ...]
 
 
@@ -153,8 +146,6 @@ class DiskInventory:
 class HostInventory:
     """The result of `CollectInventory`."""
 
-    wire_tag: ClassVar[str] = "Surroundings"
-
     listings: tuple[InventorySection, ...]
     disks: tuple[DiskInventory, ...] = ()
 
@@ -184,10 +175,8 @@ class PathProbe:
 class PeerProbeResults:
     """The result of `ProbePeers`. `overload` describes the machine's load, if it was too high."""
 
-    wire_tag: ClassVar[str] = "PeersReached"
-
     paths: tuple[PathProbe, ...]
-    overload: str = field(default="", metadata={"optional": True})
+    overload: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -210,8 +199,6 @@ class DiskTestResult:
 @dataclass(frozen=True, slots=True)
 class DiskTestResults:
     """The result of `RunDiskTests`."""
-
-    wire_tag: ClassVar[str] = "DisksTried"
 
     results: tuple[DiskTestResult, ...]
 

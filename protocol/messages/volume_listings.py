@@ -1,7 +1,7 @@
 """Control link messages that list a volume's files, to reconcile the database with them."""
 
 import enum
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 
 from protocol.disks import DiskId
 from protocol.messages.header import Header
@@ -39,9 +39,9 @@ class ListedFolder:
     has_saved_state: bool = False
     saved_epoch: Epoch | None = None
     import_id: int = 0
-    checkpoints: int = field(default=0, metadata={"optional": True})
-    saved_bytes: int = field(default=0, metadata={"optional": True})
-    saved_hardware: int = field(default=0, metadata={"optional": True})
+    checkpoints: int = 0
+    saved_bytes: int = 0
+    saved_hardware: int = 0
 
     def can_resume(self, spec: VmSpec) -> bool:
         """Return whether the saved state fits these settings, as far as the listing tells."""
@@ -74,14 +74,14 @@ class ListedVhd:
     path: str
     size_bytes: int
     epochs: tuple[tuple[VmName, Epoch], ...] = ()
-    kind: VhdKind = field(default=VhdKind.FIXED, metadata={"optional": True})
-    file_bytes: int = field(default=0, metadata={"optional": True})
+    kind: VhdKind = VhdKind.FIXED
+    file_bytes: int = 0
     """0 for a fixed disk, whose file has `size_bytes` and a footer."""
 
-    parent: str = field(default="", metadata={"optional": True})
+    parent: str = ""
     """`VOLUME/PATH`, or `/PATH` on the same volume. Empty if it is outside the lab's storage."""
 
-    header: HeaderState = field(default=HeaderState.READ, metadata={"optional": True})
+    header: HeaderState = HeaderState.READ
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,7 +7,6 @@ frame and are read directly into their destination.
 """
 
 from dataclasses import dataclass
-from typing import ClassVar
 
 from protocol.disks import DiskId
 from protocol.names import ClusterId, Epoch, Incarnation, VmName
@@ -73,8 +72,6 @@ class OpenFile:
 @dataclass(frozen=True, slots=True)
 class GetExtents:
     """Request the extents of an open file, starting at index `first`."""
-
-    wire_tag: ClassVar[str] = "LookAtFile"
 
     request: int
     grant: int

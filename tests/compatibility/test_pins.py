@@ -42,12 +42,12 @@ def program_with(*flags):
 
 
 def test_flag_with_a_new_alias_passes():
-    assert_kept(program_with("--oath"), program_with("--confirm", "--oath"))
+    assert_kept(program_with("--old"), program_with("--new", "--old"))
 
 
 def test_renamed_flag_fails():
-    with pytest.raises(AssertionError, match="force --oath"):
-        assert_kept(program_with("--oath"), program_with("--confirm"))
+    with pytest.raises(AssertionError, match="force --old"):
+        assert_kept(program_with("--old"), program_with("--new"))
 
 
 def test_enum_may_grow_but_not_shrink():

@@ -78,7 +78,7 @@ async def test_frozen_guest_outlasts_a_pause_of_its_node(lab: Lab) -> None:
 
     async with await lab.fault("pause-guest", "app"):
         await lab.run("fault", "pause", node)
-        await lab.run("fault", "resume", node)
+        await lab.run("fault", "unpause", node)
         await assert_silent(lab)
 
     await assert_ahead(lab, 0)

@@ -8,7 +8,7 @@ from coordinator.requests import Accepted
 from coordinator.storage.disks.plans import AddClusterDisk
 from coordinator.storage.volumes.plans import AddSharedVolume
 from coordinator.vms.create_request import CreateVm
-from protocol.messages import Pong
+from protocol.messages import Ping, Pong
 from protocol.names import NodeName, VmDisk, VmName
 from tests.coordinator.builders import MIB, spec
 from tests.coordinator.driver import formed
@@ -24,7 +24,9 @@ def send_deltas(agent):
     def say_delta(message):
         nonlocal previous
         if isinstance(message, Pong):
-            message, previous = as_delta(message, previous), message
+            ping = next((each for each in reversed(agent.received) if isinstance(each, Ping)), None)
+            base = previous if ping is not None and ping.accepts_delta else None
+            message, previous = as_delta(message, base), message
         send(message)
 
     agent.send = say_delta

@@ -3,8 +3,8 @@
 import enum
 import math
 import tracemalloc
-from dataclasses import dataclass, field
-from typing import Any, ClassVar, NewType
+from dataclasses import dataclass, field, make_dataclass
+from typing import Any, NewType
 
 import msgpack  # type: ignore[import-untyped]
 import pytest
@@ -15,7 +15,6 @@ from protocol import codec, schema
 from protocol.codec import (
     FRAME_BYTES_MAX,
     MESSAGES,
-    OLDEST_VERSION,
     PROTOCOL_VERSION,
     Registry,
     decode,
@@ -91,7 +90,7 @@ class Tree:
     rest: Leaf | Fruit | None = None
 
 
-TREES = Registry((Tree, Leaf, Root), version=1, oldest=1)
+TREES = Registry((Tree, Leaf, Root))
 
 
 def wire(*fields: Any, name: str = "Tree", version: int = 1) -> bytes:
@@ -108,50 +107,14 @@ def tree_with(**changed: Any) -> bytes:
     return wire(*plain[1:])
 
 
-@dataclass(frozen=True, slots=True)
-class Needle:
-    wire_tag: ClassVar[str] = "Leaf"
-
-    length: Metres
-
-
-@dataclass(frozen=True, slots=True)
-class Twig:
-    tip: Needle | Fruit
-
-
-def test_pinned_tag_replaces_the_class_name_on_the_wire():
-    renamed = Registry((Needle,), version=1, oldest=1)
-
-    assert renamed.encode(Needle(Metres(3))) == TREES.encode(Leaf(Metres(3)))
-    assert renamed.decode(wire(3, name="Leaf")) == Needle(Metres(3))
-    with pytest.raises(UnknownMessage):
-        renamed.decode(wire(3, name="Needle"))
-
-
-def test_pinned_tag_applies_inside_a_union():
-    twigs = Registry((Twig,), version=1, oldest=1)
-    data = wire(["Leaf", 3], name="Twig")
-
-    assert twigs.encode(Twig(Needle(Metres(3)))) == data
-    assert twigs.decode(data) == Twig(Needle(Metres(3)))
-
-
-def test_pinned_tag_is_not_inherited():
-    class Thorn(Needle):
-        pass
-
-    assert schema.wire_tag(Thorn) == "Thorn"
-
-
 def test_two_classes_cannot_share_a_tag():
     with pytest.raises(AssertionError, match="wire tag"):
-        Registry((Leaf, Needle), version=1, oldest=1)
+        Registry((Leaf, make_dataclass("Leaf", ["length"])))
 
 
 def test_the_bytes_are_version_name_and_fields() -> None:
-    assert encode(PING) == b"\x01\x94\xa4Ping\xa3lab\x03\x11"
-    assert encode_frame(PING) == b"\x00\x00\x00\x0d" + encode(PING)
+    assert encode(PING) == b"\x01\x97\xa4Ping\xa3lab\x03\x11\xcb" + bytes(8) + b"\xc2\xc2"
+    assert encode_frame(PING) == b"\x00\x00\x00\x18" + encode(PING)
 
 
 @settings(max_examples=50, deadline=None)
@@ -209,9 +172,9 @@ def test_an_int_is_taken_for_a_float() -> None:
     assert type(height) is float
 
 
-@pytest.mark.parametrize("fields", [(), (1,), ("lab", 3), ("lab", 3, 17, 4.0, True, 5)])
+@pytest.mark.parametrize("fields", [(), (1,), ("lab", 3), ("lab", 3, 17, 4.0, True, True, 5)])
 def test_missing_and_extra_fields_are_refused(fields: tuple[Any, ...]) -> None:
-    with pytest.raises(BadFrame, match="5 fields of Ping"):
+    with pytest.raises(BadFrame, match="6 fields of Ping"):
         decode(wire(*fields, name="Ping"))
 
 
@@ -280,33 +243,10 @@ def test_empty_input_is_a_truncated_frame() -> None:
 
 @pytest.mark.parametrize("version", [0, PROTOCOL_VERSION + 1, 255])
 def test_unsupported_version_error_names_both_sides_versions(version: int) -> None:
-    spoken = f"version {version}, this side supports {OLDEST_VERSION} to {PROTOCOL_VERSION}"
+    spoken = f"version {version}, this side supports {PROTOCOL_VERSION}"
 
     with pytest.raises(VersionMismatch, match=spoken):
         decode(wire("lab", 3, 17, name="Ping", version=version))
-
-
-def test_previous_version_is_encoded_and_decoded() -> None:
-    @dataclass(frozen=True, slots=True)
-    class Nest:
-        eggs: int
-        cuckoo: bool = field(default=False, metadata={"since": 3})
-
-    nests = Registry((Nest,), version=3, oldest=2)
-
-    assert nests.decode(b"\x02" + msgpack.packb(["Nest", 4])) == Nest(4, cuckoo=False)
-    assert nests.decode(b"\x03" + msgpack.packb(["Nest", 4, True])) == Nest(4, cuckoo=True)
-    assert nests.encode(Nest(4, cuckoo=True), version=2) == b"\x02" + msgpack.packb(["Nest", 4])
-    for mixed in (b"\x02" + msgpack.packb(["Nest", 4, True]), b"\x03" + msgpack.packb(["Nest", 4])):
-        with pytest.raises(BadFrame):
-            nests.decode(mixed)
-    with pytest.raises(VersionMismatch):
-        nests.decode(b"\x01" + msgpack.packb(["Nest", 4]))
-
-
-def test_at_most_one_previous_version_is_supported() -> None:
-    assert OLDEST_VERSION in (PROTOCOL_VERSION, PROTOCOL_VERSION - 1)
-    assert MESSAGES.oldest == OLDEST_VERSION
 
 
 @pytest.mark.parametrize(
@@ -333,7 +273,7 @@ def test_a_message_larger_than_a_frame_is_refused_by_its_sender() -> None:
     class Bag:
         stones: tuple[bytes, ...]
 
-    bags = Registry((Bag,), version=1, oldest=1)
+    bags = Registry((Bag,))
     stone = bytes(schema.BYTES_MAX)
 
     with pytest.raises(FrameTooBig, match="split it"):
@@ -349,7 +289,7 @@ def test_a_datagram_larger_than_a_frame_is_refused() -> None:
 @pytest.mark.parametrize("hint", [dict[str, int], list[int], int | str, object, Any])
 def test_unsupported_type_is_refused_when_building_serializer(hint: Any) -> None:
     with pytest.raises(TypeError):
-        schema.Schema(1).serializer(hint)
+        schema.Schema().serializer(hint)
 
 
 @settings(max_examples=500, deadline=None)
@@ -377,7 +317,7 @@ def test_valid_tag_with_random_fields_decodes_or_raises_protocol_error(
     kind: type, fields: list[Any]
 ) -> None:
     try:
-        message = decode(wire(*fields, name=schema.wire_tag(kind)))
+        message = decode(wire(*fields, name=kind.__name__))
     except ProtocolError:
         return
     assert type(message) is kind
@@ -399,7 +339,7 @@ def test_a_flipped_byte_gives_a_message_or_a_protocol_error(data: st.DataObject)
 
 @pytest.mark.parametrize("number", [-1, NUMBER_MAX + 1])
 def test_term_outside_number_range_is_refused(number: int) -> None:
-    plain = msgpack.packb(["Ping", "lab", number, 17])
+    plain = msgpack.packb(["Ping", "lab", number, 17, 0.0, False, False])
 
     with pytest.raises(BadFrame, match=r"Ping\.term: expected a number from 0 to"):
         decode(b"\x01" + plain)
@@ -415,7 +355,7 @@ def test_optional_fields_are_sent_only_when_they_are_set() -> None:
         keep: tuple[str, ...] = field(default=(), metadata={"optional": True})
         is_file: bool = field(default=False, metadata={"optional": True})
 
-    serializer = schema.Schema(1).serializer(Order)
+    serializer = schema.Schema().serializer(Order)
     for order, plain in (
         (Order("a"), ["a"]),
         (Order("a", ("b",)), ["a", ["b"]]),

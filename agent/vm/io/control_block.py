@@ -54,7 +54,6 @@ import os
 from dataclasses import dataclass
 
 from agent.memory.io.shared_file import create_shared, map_shared
-from protocol.codec import PROTOCOL_VERSION
 from protocol.names import Epoch, Hold, VmSpec
 from protocol.schema import Schema
 
@@ -63,7 +62,7 @@ _COMMAND, _GRANTED_EPOCH, _THROTTLE, _LOAD = range(4)
 _REPLY, _STEPS, _WRITTEN, _BEAT, _CHANGED, _EPOCH, _ADDRESS, _FILLED = range(8, 16)
 _TRACKED_PID, _STATE_PENDING, _LOADED = range(16, 19)
 _SPEC, _SPEC_APPLIED = 7, 31
-SPEC_SCHEMA = Schema(PROTOCOL_VERSION).serializer(VmSpec)
+SPEC_SCHEMA = Schema().serializer(VmSpec)
 _PRESSES = 6
 _BOOT = 4
 _DISMISSED = 5

@@ -32,7 +32,6 @@ def check_identities(
 ) -> None:
     """Raise `WrongDisk` if a file is another than the one that was recorded."""
     for disk in disks:
-        # A coordinator before 0.4.0 never sets this, and replaces a file without a new serial.
         if not disk.must_exist:
             continue
         expected = recorded.get(identity_key(disk))

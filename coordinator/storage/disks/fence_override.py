@@ -77,6 +77,6 @@ def _nothing_to_force(state: CoreState, row: DiskRow) -> Declined:
             f"The keys of {', '.join(incarnations)} must be removed from {row.name}, but the "
             "fence of a running cluster member cannot be overridden: stop its node first."
         )
-        return Declined(ErrorCode.NODE_LIVES, message)
+        return Declined(ErrorCode.NODE_ALIVE, message)
     message = f"No departed node can still write to {row.name}: there is nothing to force."
     return Declined(ErrorCode.NOTHING_TO_FORCE, message)

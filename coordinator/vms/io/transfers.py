@@ -16,7 +16,6 @@ from coordinator.vms.io.schemas import TransferAsked
 from coordinator.vms.saving import DiscardState, SaveVm
 from coordinator.vms.transfers import CancelTransfer, ExportVm, ImportVm
 from protocol.api.vms import Vm
-from protocol.codec import PROTOCOL_VERSION
 from protocol.error_codes import ErrorCode
 from protocol.errors import BadFrame
 from protocol.names import Epoch, VhdKind, VmDisk, VmName, VmSpec
@@ -26,7 +25,7 @@ from protocol.schema import Schema
 from protocol.vm_files import ANY_VHDX, is_vhdx
 from protocol.vm_settings import adapter_list
 
-_SPEC = Schema(PROTOCOL_VERSION).serializer(VmSpec)
+_SPEC = Schema().serializer(VmSpec)
 Folder = Annotated[str, Field(min_length=2, max_length=PATH_CHARS_MAX, pattern=r"^/[^\x00-\x1f]+$")]
 
 

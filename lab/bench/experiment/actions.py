@@ -4,7 +4,7 @@ import inspect
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from lab.faults.catalog import find
+from lab.faults.catalog import CATALOG
 from lab.faults.live import LINUX_VM, LIVE_FAULTS, TargetKind
 from lab.faults.options import FIELDS, parse_trigger
 from lab.topology.marked_yaml import did_you_mean
@@ -68,7 +68,7 @@ def parse_action(text: str) -> Action:
         if arguments:
             raise ValueError(f"{name} takes no arguments: remove {' '.join(arguments)!r}")
         return Action(name)
-    if (known := find(name)) is None:
+    if (known := CATALOG.get(name)) is None:
         raise ValueError(
             f"unknown action {text!r}: {did_you_mean(name, OPERATIONS)} (hvlab fault --list has "
             "the faults, such as kill)"

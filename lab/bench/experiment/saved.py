@@ -100,7 +100,10 @@ def _upgrade_run(run: Run, action_text: str = "") -> Run:
     run = with_copy_time(run)
     if run.get("operation_outcome") or run.get("outcome") != "completed" or not action_text:
         return run
-    action = actions.parse_action(action_text)
+    try:
+        action = actions.parse_action(action_text)
+    except ValueError:  # its fault has been renamed since
+        return {**run, "operation_outcome": "unknown"}
     if action.operation == actions.NONE:
         return run
     if not action.fault or run.get("wire_bytes") is not None:  # counted only after a commit

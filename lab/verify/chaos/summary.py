@@ -7,7 +7,6 @@ from operator import add
 from typing import Any
 
 from lab.verify.chaos.intervals import Estimate, percentile, proportion, rate
-from lab.verify.scenarios.aliases import OLD_VERBS
 from lab.verify.scenarios.conditions import Unit, format_metric
 from lab.verify.scenarios.expectations import Verdict
 from lab.verify.scenarios.judged.result import ChaosResult, RunStats
@@ -89,9 +88,7 @@ def _as_list(estimate: Estimate | None) -> list[float | None] | None:
 
 def format_summary(data: dict[str, Any]) -> list[str]:
     """Format the result of `summarize` for a terminal."""
-    commands = ", ".join(
-        f"{OLD_VERBS.get(name, name)} {count}" for name, count in data["actions"].items()
-    )
+    commands = ", ".join(f"{name} {count}" for name, count in data["actions"].items())
     lines = [
         f"{plural(data['runs'], 'run')}, {data['minutes']:g} min in total: {commands}",
         f"migrations  {data['migrations']}, {_format_rate(data['migrations_per_hour'])} per hour, "

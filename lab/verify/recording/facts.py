@@ -16,7 +16,6 @@ EQUIPMENT = ("processor", "personality", "linux_guests", "tracker", "logical_pro
 
 
 def facts_of(kind: str, row: Data) -> dict[str, Value]:
-    """The API of an earlier release may lack some, which are then None."""
     if kind == "vm":
         return _vm_facts(row)
     if kind == "node":

@@ -20,7 +20,7 @@ OLD_VERBS = {
     "force": "force-quorum",
     "look": "sync",
 }
-"""The standard verb for each older one."""
+"""The verbs of releases up to 0.10.0. A saved script is refused, and told the new one."""
 
 SYNONYMS = {
     "join": "heal",
@@ -51,17 +51,11 @@ NAMED_CUTS = ("drop-outbound", "drop-inbound", "cut-witness")
 LINK_CUTS = ("cut-network", "cut-link")
 """Faults that are healed by `heal` and the whole command."""
 
-OLD_SETTINGS = {"weather": "noise", "home": "coordinator-host"}
-OLD_NOISE_VALUES = {"calm": "off", "rough": "on"}
-
 
 def standard_form(words: Sequence[str]) -> list[str]:
     """Translate a command into its standard form. Unknown commands are returned unchanged."""
     verb, *rest = words
-    verb = OLD_VERBS.get(verb) or SYNONYMS.get(verb, verb)
-    if verb == "heal" and len(rest) == 2 and OLD_VERBS.get(rest[0]) in NAMED_CUTS:
-        rest[0] = OLD_VERBS[rest[0]]
-    command = [verb, *rest]
+    command = [SYNONYMS.get(verb, verb), *rest]
     for shorthand, meaning in SHORTHANDS.items():
         if (expanded := _rewrite(command, shorthand, meaning)) is not None:
             return expanded
@@ -71,18 +65,10 @@ def standard_form(words: Sequence[str]) -> list[str]:
 def spellings(command: str) -> tuple[str, ...]:
     """Return the spellings of a command in standard form, that form first."""
     words = command.split()
-    old_verbs = {new: old for old, new in OLD_VERBS.items()}
-    at = 1 if len(words) == 3 and words[0] == "heal" and words[1] in NAMED_CUTS else 0
-    variants = [words, [*words[:at], old_verbs.get(words[at], words[at]), *words[at + 1 :]]]
+    variants = [words]
     variants += [[verb, *words[1:]] for verb, meaning in SYNONYMS.items() if meaning == words[0]]
     variants += filter(None, (_rewrite(words, full, short) for short, full in SHORTHANDS.items()))
     return tuple(dict.fromkeys(" ".join(variant) for variant in variants))
-
-
-def standard_setting(key: str, value: str) -> tuple[str, str]:
-    """Translate a key and value of a `with` line into their standard form."""
-    key = OLD_SETTINGS.get(key, key)
-    return key, OLD_NOISE_VALUES.get(value, value) if key == "noise" else value
 
 
 def _rewrite(words: Sequence[str], pattern: str, template: str) -> list[str] | None:

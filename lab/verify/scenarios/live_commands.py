@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from cli.errors import UsageError
-from lab.faults.catalog import find
+from lab.faults.catalog import CATALOG
 from lab.topology.marked_yaml import did_you_mean
 
 RECOVER = "recover"
@@ -67,7 +67,9 @@ LiveCommand = InjectFault | HealFault | RunCommands | Recover
 
 def is_live_command(text: str) -> bool:
     words = text.split()
-    heals_fault = words[:2] == ["heal", "fault"] and len(words) > 2 and find(words[2]) is not None
+    heals_fault = (
+        words[:2] == ["heal", "fault"] and len(words) > 2 and CATALOG.get(words[2]) is not None
+    )
     return words[0] in VERBS or heals_fault
 
 
@@ -95,7 +97,7 @@ def parse_fault(name: str, arguments: Sequence[str], *, in_script: bool = False)
     from lab.faults.live import LIVE_FAULTS  # deferred: slow to import
     from lab.faults.options import FIELDS, parse_lifetime, parse_options, parse_trigger
 
-    known = find(name)
+    known = CATALOG.get(name)
     if known is None or known.name not in LIVE_FAULTS:
         raise ValueError(f"unknown live fault {name!r}: {did_you_mean(name, LIVE_FAULTS)}")
     keys = [key for key in (*FIELDS, "at", *COUNTING_OPTIONS) if key not in SCRIPT_OPTIONS]

@@ -16,7 +16,7 @@ from lab.common.errors import TopologyError
 from lab.topology.san import volume_names
 from lab.topology.topology import Topology, find_topology
 from lab.topology.unemulated import require_emulated
-from lab.verify.scenarios.aliases import standard_form, standard_setting
+from lab.verify.scenarios.aliases import standard_form
 from lab.verify.scenarios.expectations import Expectation, parse_expectation
 from lab.verify.scenarios.live_commands import is_live_command
 from lab.verify.scenarios.translation import Translation
@@ -288,7 +288,7 @@ def parse(text: str, folder: Path = Path(), topology: Topology | None = None) ->
                         topology = topology or _load_topology(pairs["topology"], folder)
                     settings.update(pairs)
                     setting_lines.update(dict.fromkeys(pairs, number))
-                case "any-node" | "anywhere", rest:
+                case "any-node", rest:
                     any_node_vms.update(rest.split())
                 case "expect", rest:
                     expectations.append(parse_expectation(_tokenize(rest), rest, number))
@@ -341,7 +341,7 @@ def _parse_settings(rest: str) -> dict[str, str]:
     tokens = shlex.split(rest, comments=True)
     if len(tokens) % 2:
         raise ValueError(f"missing value in 'with {rest}': expected pairs such as nodes 3")
-    pairs = dict(map(standard_setting, tokens[::2], tokens[1::2]))
+    pairs = dict(zip(tokens[::2], tokens[1::2], strict=True))
     if unknown := sorted(pairs.keys() - set(SETTING_KEYS)):
         raise ValueError(
             f"unknown setting {', '.join(unknown)}: expected one of {', '.join(SETTING_KEYS)}"

@@ -241,9 +241,12 @@ def _check_command(command: str, tokens: Sequence[str], state: _CheckState) -> I
     forms = [form.split() for form in (*COMMANDS, *SHORTHANDS)]
     candidates = [form for form in forms if form[0] == tokens[0]]
     form = next((form for form in candidates if matches(form, tokens)), None)
-    if not candidates:
+    verb = tokens[1] if tokens[0] == "heal" and len(tokens) == 3 else tokens[0]
+    if verb in OLD_VERBS and verb not in state.valid_values("HOST"):
+        yield f"{verb!r} has been renamed: write {OLD_VERBS[verb]!r} in {command!r}"
+    elif not candidates:
         verbs = dict.fromkeys(form[0] for form in forms)
-        typo = closest_match(tokens[0], [*verbs, *VERBS, *SYNONYMS, *OLD_VERBS])
+        typo = closest_match(tokens[0], [*verbs, *VERBS, *SYNONYMS])
         hint = did_you_mean(tokens[0], [typo] if typo else verbs)
         yield f"unknown command {command!r}: {hint}"
     elif form is None:

@@ -18,8 +18,6 @@ import h11
 from protocol.client.errors import (
     CliError,
     Inconclusive,
-    LabError,
-    RequestRefused,
     TlsFailed,
     Unreachable,
     UsageError,
@@ -30,7 +28,7 @@ from protocol.error_codes import ErrorCode
 from protocol.io import timeouts
 from protocol.io.os_errors import in_words
 from protocol.io.tls import CA_VARIABLE, client_context, explain_handshake, repeat_handshake
-from protocol.version import VERSION, describe_other_release
+from protocol.version import VERSION
 
 CONNECT_TIMEOUT_S, CLOSE_TIMEOUT_S = 15.0, 1.0
 
@@ -55,9 +53,6 @@ NOT_APPLIED_HEADER = b"hvlab-not-applied"
 ON_NOT_APPLIED: ContextVar[Callable[[], None]] = ContextVar("on_not_applied", default=lambda: None)
 """Called for each response of a lab that runs without changes of its topology."""
 
-_POLICY_HEADER = (b"content-security-policy", b"default-src 'none'; style-src 'unsafe-inline'")
-"""Tells an API that states no release from a proxy, or from another server."""
-
 
 def lost_response(reason: str) -> Inconclusive:
     return Inconclusive(
@@ -72,9 +67,6 @@ class Transport:
     def __init__(self) -> None:
         self.found_token = ""
         """The token of the user's own Compose lab, once that has asked for one."""
-
-        self._checked_bases: set[str] = set()
-        """The APIs that have answered a read, and so are not of 0.9.0 or earlier."""
 
     async def find_token(self, base: str, error: CliError) -> bool:
         """Return whether a request that `base` refused with `error` is worth sending again.
@@ -103,8 +95,6 @@ class Transport:
         Otherwise raises a CliError; it is Inconclusive if the request may have taken effect.
         Nothing is sent before `on_connected` is called.
         """
-        if method != "GET":
-            await self._check_release_before_write(base)
         headers = self._token_header() | (
             {} if body is None else {"Content-Type": "application/json"}
         )
@@ -122,19 +112,7 @@ class Transport:
                         f"lost the connection to the API at {redact(base)}: {reason}"
                     ) from exc
                 raise lost_response(reason) from exc
-        if not ACCEPTS_ANY_RELEASE.get():
-            self._checked_bases.add(base)
         return self._parse_response(base, method, status, answer)
-
-    async def _check_release_before_write(self, base: str) -> None:
-        """An API up to 0.9.0 would carry out the write, and show its release only afterwards."""
-        if base in self._checked_bases or ACCEPTS_ANY_RELEASE.get():
-            return
-        try:
-            await self.request(base, "GET", SUMMARY_PATH, None, None)
-        except LabError:
-            if base not in self._checked_bases:  # otherwise the write gets an answer of its own
-                raise
 
     @contextlib.asynccontextmanager
     async def _response_timeout(self, base: str, is_write: bool) -> AsyncIterator[None]:
@@ -265,19 +243,9 @@ class Exchange:
             self._writer.write(self._http.send(part) or b"")
         while True:
             if isinstance(event := await self._next_event(), h11.Response):
-                if method == "GET" and not ACCEPTS_ANY_RELEASE.get():
-                    self._check_release(event)
                 if NOT_APPLIED_HEADER in dict(event.headers):
                     ON_NOT_APPLIED.get()()
                 return event.status_code
-
-    def _check_release(self, response: h11.Response) -> None:
-        """Refuse an API up to 0.9.0. A later one refuses this client itself."""
-        headers = list(response.headers)
-        if _POLICY_HEADER in headers and RELEASE_HEADER.encode() not in dict(headers):
-            reason = describe_other_release(None, "this client")
-            message = f"the API at {redact(self._url.geturl())} is refused, because {reason}"
-            raise RequestRefused(409, ErrorCode.OTHER_RELEASE, message, {})
 
     async def chunks(self) -> AsyncIterator[bytes]:
         """Yield the response body as it arrives."""

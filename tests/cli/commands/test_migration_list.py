@@ -6,7 +6,13 @@ from tests.cli.invocation import call
 
 DONE = {
     **{"attempt": 1, "vm": "sql01", "source": "node1", "target": "node2", "state": "Closed"},
-    **{"outcome": "completed", "reason": "", "total_s": 1.5, "blackout_s": 0.004},
+    **{
+        "outcome": "completed",
+        "reason": "",
+        "memory_lost": "",
+        "total_s": 1.5,
+        "blackout_s": 0.004,
+    },
 }
 FAILED = {**DONE, "attempt": 2, "outcome": "failed", "reason": "[b]node2[/b] left."}
 RUNNING = {**DONE, "attempt": 3, "outcome": None, "total_s": None, "blackout_s": None}

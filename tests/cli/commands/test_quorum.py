@@ -122,9 +122,9 @@ def test_api_refusal_message_is_printed(
     "args",
     [
         ["--confirm", QUORUM_PHRASE],
-        ["--oath", QUORUM_PHRASE],
-        ["--oath", " No other  node runs. "],
-        ["--oath", QUORUM_PHRASE, "--json"],
+        ["--confirm", QUORUM_PHRASE],
+        ["--confirm", " No other  node runs. "],
+        ["--confirm", QUORUM_PHRASE, "--json"],
     ],
 )
 def test_force_proceeds_with_the_confirmation_option(api: FakeApi, args: list[str]) -> None:
@@ -148,9 +148,9 @@ def test_force_prompts_for_confirmation(api: FakeApi) -> None:
     [
         ([], None, f'pass --confirm "{QUORUM_PHRASE}" if that is true'),
         ([], "yes", "nothing was done: expected the confirmation"),
-        (["--oath", "I think so"], QUORUM_PHRASE, "nothing was done: expected the confirmation"),
+        (["--confirm", "I think so"], QUORUM_PHRASE, "nothing was done: expected the confirmation"),
         (["--confirm", "yes"], QUORUM_PHRASE, "nothing was done: expected the confirmation"),
-        (["--oath", ""], QUORUM_PHRASE, "nothing was done: expected the confirmation"),
+        (["--confirm", ""], QUORUM_PHRASE, "nothing was done: expected the confirmation"),
     ],
 )
 def test_force_without_confirmation_sends_no_request(

@@ -154,7 +154,7 @@ def test_invalid_arguments_send_no_request(api: FakeApi, args: list[str], fragme
 
 @pytest.mark.parametrize(
     "args",
-    [["--confirm", DISK_PHRASE], ["--oath", DISK_PHRASE], ["--oath", " Those nodes  are OFF. "]],
+    [["--confirm", DISK_PHRASE], ["--confirm", DISK_PHRASE], ["--confirm", " Those nodes  are OFF. "]],
 )
 def test_disk_force_proceeds_with_the_confirmation_option(api: FakeApi, args: list[str]) -> None:
     api.respond("POST /disks/Cluster Disk 1/force", (200, DISK))
@@ -168,7 +168,7 @@ def test_disk_force_proceeds_with_the_confirmation_option(api: FakeApi, args: li
     [
         ([], None, f'pass --confirm "{DISK_PHRASE}" if that is true'),
         ([], "yes", "nothing was done: expected the confirmation"),
-        (["--oath", "no other node runs"], None, "nothing was done: expected the confirmation"),
+        (["--confirm", "no other node runs"], None, "nothing was done: expected the confirmation"),
     ],
 )
 def test_disk_force_without_its_confirmation_sends_no_request(

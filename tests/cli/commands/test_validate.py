@@ -86,7 +86,7 @@ def test_tests_and_earlier_validations_are_listed_and_shown_again(validated: Fak
     validated.respond("GET /validations/3", (200, ROW))
 
     assert "Validate IP Configuration" in call(validated.url, "validate", "--list").out
-    assert "Test-Cluster on 2026.03.01" in call(validated.url, "validate", "--kept").out
+    assert "Test-Cluster on 2026.03.01" in call(validated.url, "validate", "--history").out
     assert "one adapter only" in call(validated.url, "validate", "--show", "3").out
     assert validated.bodies("POST /validations") == []
 

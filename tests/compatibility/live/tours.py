@@ -339,7 +339,7 @@ def _vms(cli):
     cli.run(f"why {moved['attempt']}", "why ATTEMPT")
     cli.run("validate --list", "validate --list")
     cli.run("validate --include 'Validate IP Configuration'")
-    cli.run("validate --kept", "validate --kept")
+    cli.run("validate --history", "validate --history")
     cli.run("validate --history", "validate --history")
 
 
@@ -352,11 +352,11 @@ def _networks_and_faults(cli):
         network set csv --metric 800 --rate 500MB/s
         network order csv management
         fault slow node3 --delay 1ms --network csv
-        fault lose node3 --share 1% --network csv
+        fault packet-loss node3 --fraction 1% --network csv
         fault cut node3 --network csv
         fault heal node3
         fault pause node3
-        fault resume node3
+        fault unpause node3
         fault packet-loss node3 --fraction 1% --network csv
         fault drop-inbound node3
         fault drop-outbound node3

@@ -5,7 +5,7 @@ import random
 from agent.membership.pong_delta import as_delta
 from coordinator.connectivity.agents import Agents
 from protocol.codec import decode, encode
-from protocol.messages import ACCEPTS_DELTA, CachedImage, Ping, Pong, RouteReport, VmReport
+from protocol.messages import CachedImage, Ping, Pong, RouteReport, VmReport
 from protocol.names import Hold
 from tests.coordinator.agent import FakeAgent
 from tests.coordinator.large import cluster, create, state_of
@@ -24,8 +24,11 @@ def test_deltas_reproduce_the_full_reports_despite_losses_and_stops():
     agent = agents.by_node("a")
 
     for seq in range(500):
-        full = random_pong(rng, seq if agent.pong_seq is None else seq | ACCEPTS_DELTA)
-        sent, previous = decode(encode(as_delta(full, previous))), full
+        full = random_pong(rng, seq)
+        sent, previous = (
+            decode(encode(as_delta(full, None if agent.pong_seq is None else previous))),
+            full,
+        )
         if rng.random() < 0.1 or not agent.can_apply(sent):
             continue
         agent.on_pong(sent, float(seq))
@@ -38,15 +41,8 @@ def test_deltas_reproduce_the_full_reports_despite_losses_and_stops():
     assert deltas > 300
 
 
-def test_a_ping_without_the_flag_gets_a_full_report():
-    rng = random.Random(1)
-    previous, pong = random_pong(rng, 1), random_pong(rng, 2)
-
-    assert as_delta(pong, previous) is pong
-
-
 def test_an_unchanged_report_is_empty():
-    pong = random_pong(random.Random(1), ACCEPTS_DELTA)
+    pong = random_pong(random.Random(1), 1)
 
     sent = as_delta(pong, pong)
 
@@ -58,11 +54,11 @@ def test_the_leader_asks_for_a_full_report_after_a_lost_one():
     world = cluster(3)
     create(world, "v", "n00")
     link = world.links.pop("n00")
-    world["n00"].receive(Ping(world["n00"].known, world.core.term, ACCEPTS_DELTA))
+    world["n00"].receive(Ping(world["n00"].known, world.core.term, 1 << 48, accepts_delta=True))
     world.links["n00"] = link
 
     world.after(3)
 
     pings = [message for message in world["n00"].received if isinstance(message, Ping)]
-    assert [bool(ping.seq & ACCEPTS_DELTA) for ping in pings[-3:]] == [True, False, True]
+    assert [ping.accepts_delta for ping in pings[-3:]] == [True, False, True]
     assert state_of(world).agents.by_node("n00").has_vm("v", 1)

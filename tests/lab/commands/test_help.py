@@ -31,7 +31,7 @@ def test_help_lists_every_command_under_a_subject():
 
 
 def test_no_command_uses_h_for_something_else():
-    for name, command, _ in walk("hvlab", typer.main.get_command(program())):
+    for name, command in walk("hvlab", typer.main.get_command(program())):
         assert not any("-h" in parameter.opts for parameter in command.params), name
 
 

@@ -177,7 +177,7 @@ def test_correction_is_in_the_json_error(hvlab):
 
 
 def test_every_subcommand_is_found_from_the_top(root):
-    for name, command, _ in walk("hvlab", root):
+    for name, command in walk("hvlab", root):
         _, *group, word = name.split()
         has_many_namesakes = sum(word in getattr(g, "commands", ()) for g in root.commands.values())
         if group and not command.hidden and word not in root.commands and has_many_namesakes < 3:
@@ -185,7 +185,7 @@ def test_every_subcommand_is_found_from_the_top(root):
 
 
 def test_every_command_without_arguments_takes_a_labs_name_for_the_option(root):
-    for name, command, _ in walk("hvlab", root):
+    for name, command in walk("hvlab", root):
         found = find_call(root, name.split()[1:])
         is_plain = not (found.is_group or found.arguments or command.hidden)
         if is_plain and "--name" in found.options:

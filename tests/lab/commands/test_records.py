@@ -59,7 +59,7 @@ def test_invalid_or_missing_record_file_gives_a_clear_error(tmp_path: Path) -> N
 def test_play_writes_a_checkable_record_and_never_overwrites_one(tmp_path: Path) -> None:
     (tmp_path / "script").write_text(
         "# The guests of a node that dies start elsewhere.\n0 vm sql01 on node1\n20 kill node1\n"
-        "80 revive node1\n"
+        "80 restart node1\n"
     )
     file = str(tmp_path / "run.jsonl")
 

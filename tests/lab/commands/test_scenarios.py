@@ -64,7 +64,7 @@ def test_exit_code_reflects_the_worst_verdict(
         ("5 dance node1", 1, "unknown command 'dance node1'"),
         ("# Well.\nkill", 2, "incomplete line 'kill'"),
         ("with nodes 3\nwith nodes 3000", 2, "nodes '3000': expected 1 to 16"),
-        ("5 kill node1\n\n3 revive node1", 3, "3 s is in the past"),
+        ("5 kill node1\n\n3 restart node1", 3, "3 s is in the past"),
         ("5 kill node1\nexpect blackout < 1s", 2, "starts no migration"),
         ("5 kill node1\nwhen event 1135 kill node2", 2, "write it after a colon"),
     ],
@@ -85,8 +85,8 @@ def test_invalid_script_is_rejected_with_file_and_line_before_any_run(
 @pytest.mark.parametrize(
     ("text", "line", "fragment"),
     [
-        ("with home node1\n5 kill node2\n9 revive node2", 1, "its own NICs"),
-        ("0 vm a on node1\n5 look\nwhen event 1201: look", 2, "write the lines in the order"),
+        ("with coordinator-host node1\n5 kill node2\n9 restart node2", 1, "its own NICs"),
+        ("0 vm a on node1\n5 sync\nwhen event 1201: sync", 2, "write the lines in the order"),
     ],
 )
 def test_simulation_only_script_is_rejected_on_live_lab_with_file_and_line(

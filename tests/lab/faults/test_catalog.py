@@ -2,7 +2,7 @@
 
 import pytest
 
-from lab.faults.catalog import CATALOG, find
+from lab.faults.catalog import CATALOG
 from lab.faults.live import LIVE_FAULTS
 from lab.verify.scenarios.script import parse
 from lab.verify.scenarios.script_checks import find_error
@@ -27,24 +27,6 @@ def test_matrix_rows_are_the_faults_with_a_simulation_id() -> None:
 def test_every_fault_has_a_backend_and_every_live_fault_is_listed() -> None:
     assert set(LIVE_FAULTS) <= set(CATALOG)
     assert {name for name, fault in CATALOG.items() if not fault.is_simulated} <= set(LIVE_FAULTS)
-
-
-@pytest.mark.parametrize(
-    ("alias", "name"),
-    [
-        ("sleep", "pause-agent"),
-        ("machine-sleep", "pause"),
-        ("starve", "starve-cpu"),
-        ("restless-clock", "oscillating-clock"),
-        ("lost-paths", "cut-san"),
-        ("san-sleep", "pause-san"),
-        ("no-witness", "witness-down"),
-        ("deaf-readers", "stalled-readers"),
-    ],
-)
-def test_old_names_resolve_to_live_faults(alias, name) -> None:
-    assert find(alias) is find(name) is CATALOG[name]
-    assert name in LIVE_FAULTS
 
 
 @pytest.mark.parametrize("name", [name for name, fault in CATALOG.items() if fault.script])

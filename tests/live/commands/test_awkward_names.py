@@ -124,7 +124,7 @@ CLEAN_UP = """
 
 ONLY_REFUSED = """
   client, vm ssh, vm console, group fail, resource fail, cluster get, cluster set, cluster remove,
-  bench, trace show, network rename, disk rename, csv rename, fault inject, fault strike, fault arm
+  bench, trace show, network rename, disk rename, csv rename, fault inject, fault arm
 """
 """The commands that take one of `FREE_NAMES`, and get one only when nothing has that name."""
 

@@ -384,7 +384,7 @@ def test_operation_in_the_wrong_state_is_refused(
         ),
         (["quorum", "force", "node1"], EXIT_USAGE, "forcing requires confirmation: pass --confirm"),
         (
-            ["quorum", "force", "node1", "--oath", "no other node runs"],
+            ["quorum", "force", "node1", "--confirm", "no other node runs"],
             EXIT_FAILED,
             "already has quorum",
         ),

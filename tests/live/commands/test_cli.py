@@ -137,7 +137,7 @@ def test_fault_commands_affect_the_named_process_and_logs_filter_by_it(cli: Cli)
     agent = cli.home.lab("cli").node("node3").pid
 
     assert cli.data("fault", "pause", "node3", "--agent-only")["pids"] == [agent]
-    assert agent in cli.data("fault", "resume", "node3")["pids"]
+    assert agent in cli.data("fault", "unpause", "node3")["pids"]
     assert cli.call("fault", "kill", "node9")[0] == EXIT_USAGE
     code, out, _ = cli.call("logs", "node3", "--lines", "1", "--json")
     assert code == EXIT_OK

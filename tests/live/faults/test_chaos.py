@@ -81,7 +81,8 @@ def test_restart_that_the_script_did_not_cause_is_reported(tmp_path):
 def test_schedule_of_plain_verbs_replays_and_its_faults_count(tmp_path):
     script = tmp_path / "script"
     script.write_text(
-        "with nodes 3 mode NodeMajority grace 10\n0 vm vm1 on node1\n3 kill node1\n7 revive node1\n"
+        "with nodes 3 mode NodeMajority grace 10\n0 vm vm1 on node1\n"
+        "3 kill node1\n7 restart node1\n"
     )
 
     said = Cli(tmp_path, "").data(

@@ -17,7 +17,7 @@ from tests.live.wires import needs_rights
 SCRIPT = """# A node that is cut off is not waited for.
 with nodes 2
 0 vm sql01 on node1
-5 cut-off node2
+5 isolate node2
 60 heal node2
 """
 
@@ -34,7 +34,7 @@ def test_interrupting_a_scenario_leaves_nothing_behind(fabric: str, tmp_path: Pa
         cli.argv(*args), cwd=ROOT, env=cli.env, stderr=subprocess.PIPE, text=True
     ) as playing:
         assert playing.stderr is not None
-        assert "cut-off" in next(line for line in playing.stderr if "# cut-off" in line)
+        assert "isolate" in next(line for line in playing.stderr if "# isolate" in line)
         (lab,) = cli.home.labs()
         assert any(is_running(process) for process in lab.processes)
         networks = records.find_by_lab(cli.home, lab.name)

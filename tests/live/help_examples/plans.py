@@ -75,7 +75,7 @@ class Step:
 def all_examples():
     """Return the examples of all commands, in the order of the reference."""
     commands = walk("hvlab", typer.main.get_group(program()))
-    return list(dict.fromkeys(line for _, command, _ in commands for line in examples_of(command)))
+    return list(dict.fromkeys(line for _, command in commands for line in examples_of(command)))
 
 
 def read_plan(name):

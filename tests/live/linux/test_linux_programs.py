@@ -226,7 +226,7 @@ async def test_faults_outlast_pauses_and_saves(lab):
         async with await lab.fault("pause-guest", "plain"):
             client.sendall(b"PING\r\n")
             await lab.run("fault", "pause", "node2")
-            await lab.run("fault", "resume", "node2")
+            await lab.run("fault", "unpause", "node2")
             for command in ("pause", "resume", "save", "start"):
                 await lab.run("vm", command, "plain")
             await lab.migrate("plain")

@@ -37,7 +37,7 @@ def test_rootless_lab_is_queried_faulted_and_stopped_by_later_commands(tmp_path:
             map(Names(made.tag).owns, list_namespaces())
         )  # out here nobody sees any of it
         assert cli.run("status")[0] == EXIT_OK
-        code, out, err = cli.run("fault", "cut", "n1", "--peer", "n2", "--way", "out")
+        code, out, err = cli.run("fault", "cut", "n1", "--peer", "n2", "--direction", "out")
         assert (code, out) == (EXIT_OK, "Cut: n1 to n2 on lan.\n"), err
         assert cli.run("fault", "heal", "n1")[0] == EXIT_OK
     finally:

@@ -13,7 +13,8 @@ def attempt(**fields: Any) -> dict[str, Any]:
         "ended_at": None,
         "rounds": [],
     }
-    return {**row, **fields}
+    decision = {None: "open", "completed": "committed"}.get(fields.get("outcome"), "aborted")
+    return {**row, "decision": decision, **fields}
 
 
 def live(step: str, sent: int = 0, round_no: int = 0) -> dict[str, Any]:

@@ -7,7 +7,6 @@ from dataclasses import dataclass, field
 
 from lab.verify.checker import finding
 from lab.verify.checker.evidence import Evidence, overall_verdict
-from lab.verify.scenarios.aliases import OLD_VERBS
 from lab.verify.scenarios.expectations import Verdict
 from lab.verify.scenarios.history import History
 from lab.verify.scenarios.live_commands import SINGLE_WORD_COMMANDS
@@ -73,15 +72,13 @@ def compute_stats(history: History, settled_s: float) -> RunStats:
 
 
 def _count_key(text: str) -> str:
-    """Return the key under which `hvlab chaos --json` counts a command: its verb's old spelling."""
+    """Return the key under which `hvlab chaos --json` counts a command."""
     verb, *arguments = text.split()
     if verb == "run":
         return " ".join(arguments[: 1 if arguments[0] in SINGLE_WORD_COMMANDS else 2])
     if verb == "fault":
-        verb, *arguments = arguments
-    if verb == "pause" and arguments in (["coordinator"], ["san"]):
-        return "freeze"
-    return next((old for old, new in OLD_VERBS.items() if new == verb), verb)
+        return arguments[0]
+    return verb
 
 
 def normalize_reason(reason: str) -> str:

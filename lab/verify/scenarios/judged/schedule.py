@@ -13,7 +13,7 @@ from lab.verify.scenarios.live_commands import RECOVER
 from lab.verify.scenarios.script import Line, Script, parse, parse_line
 from protocol.names import QuorumMode
 
-HEAD_KEYWORDS = ("with", "any-node", "anywhere", "expect")
+HEAD_KEYWORDS = ("with", "any-node", "expect")
 SEED = re.compile(r"\bseed [0-9]+")
 FIRED_AT = "  # came at "
 

@@ -75,6 +75,6 @@ def test_override_is_refused_for_node_that_is_alive() -> None:
     refusal = world.ask(ForceDisk("Volume1", True))
 
     assert isinstance(refusal, Declined)
-    assert refusal.code == "node-lives"
+    assert refusal.code == "node-alive"
     assert world[owner].incarnation in refusal.message
     assert disk_row(world, disk)["state"] == "Offline"

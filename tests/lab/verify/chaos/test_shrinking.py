@@ -19,8 +19,8 @@ LINES = (
     "3.000 kill node2",
     with_fire_time("when attempt 1 at S6: kill node3", 4.5),
     "5.000 migrate vm1 to node3",
-    "6.000 revive node2",
-    "7.000 revive node3",
+    "6.000 restart node2",
+    "7.000 restart node3",
 )
 
 
@@ -56,7 +56,7 @@ def test_shrinking_keeps_only_lines_that_reproduce_the_same_failure() -> None:
     shrunk = asyncio.run(shrink_schedule(chaos_run("vm1 runs on node3"), trouble_of, 100))
 
     assert shrunk is not None
-    assert shrunk.lines == ("4.500000 kill node3", "7.000000 revive node3")
+    assert shrunk.lines == ("4.500000 kill node3", "7.000000 restart node3")
 
 
 def test_shrinking_skips_unreproducible_failures_and_limits_its_tries() -> None:

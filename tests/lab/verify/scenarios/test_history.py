@@ -96,7 +96,7 @@ def test_node_removal_is_false_only_without_a_fault_on_that_node() -> None:
 
 
 def test_fault_healed_before_rejoin_does_not_explain_a_later_removal() -> None:
-    deeds = (ExecutedCommand(5.0, "cut-off node1"), ExecutedCommand(20.0, "heal node1"))
+    deeds = (ExecutedCommand(5.0, "isolate node1"), ExecutedCommand(20.0, "heal node1"))
     times = ((1062, 0.0), (1135, 10.0), (1062, 21.0), (1135, 50.0))
     events = tuple(event(number, at, node="node1") for number, at in times)
 
@@ -105,8 +105,8 @@ def test_fault_healed_before_rejoin_does_not_explain_a_later_removal() -> None:
 
 def test_a_fault_lasts_until_the_line_that_heals_it_or_to_the_end() -> None:
     deeds = (
-        ExecutedCommand(5.0, "split node1,node2 node3,c1"),
-        ExecutedCommand(6.0, "freeze node3"),
+        ExecutedCommand(5.0, "partition node1,node2 node3,c1"),
+        ExecutedCommand(6.0, "pause-agent node3"),
         ExecutedCommand(8.0, "heal node1,node2 node3,c1"),
         ExecutedCommand(9.0, "migrate a to node1"),
     )

@@ -10,7 +10,7 @@ from lab.verify.scenarios.script_checks import find_error
 
 
 def test_fault_has_its_standard_name_its_target_and_its_options():
-    command = parse_live_command("fault  sleep source at=S8 nth=2")
+    command = parse_live_command("fault  pause-agent source at=S8 nth=2")
 
     assert command == InjectFault("pause-agent", "source", {"at": "S8", "nth": 2})
 

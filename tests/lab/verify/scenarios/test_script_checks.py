@@ -12,15 +12,15 @@ LANGUAGE = Path(__file__).parents[4] / "docs/reference/scenarios.md"
     ("text", "fragment"),
     [
         ("5 dance node1", "unknown command 'dance node1'"),
-        ("5 thow node1", "did you mean 'thaw'"),
+        ("5 unpase node1", "did you mean 'unpause'"),
         ("5 unpase node1", "did you mean 'unpause'"),
         ("5 cut-san", "'cut-san': expected cut-san NODE"),
-        ("5 mute node9", "'mute node9': unknown name 'node9'"),
-        ("5 mute node1\n6 heal drop-inbound node1", "no earlier line makes a cut"),
+        ("5 drop-outbound node9", "'drop-outbound node9': unknown name 'node9'"),
+        ("5 drop-outbound node1\n6 heal drop-inbound node1", "no earlier line makes a cut"),
         ("with noise loud\n5 cancel", "invalid noise 'loud'"),
         ("5 cut node1", "'cut node1': expected cut HOST HOST"),
         ("5 kill node9", "unknown name 'node9'"),
-        ("5 split node1,node7 node2", "unknown name 'node7'"),
+        ("5 partition node1,node7 node2", "unknown name 'node7'"),
         ("5 migrate sql01 to node1", "unknown name 'sql01'"),
         ("5 quorum Most", "unknown name 'Most'"),
         ("5 heal node1 node2", "no earlier line makes a cut"),
@@ -31,7 +31,7 @@ LANGUAGE = Path(__file__).parents[4] / "docs/reference/scenarios.md"
         ("nan kill node1", "0 to 3600 s"),
         ("with nodes 3000\n5 cancel", "nodes '3000': expected 1 to 16"),
         ("with mode Most\n5 cancel", "invalid mode 'Most'"),
-        ("with home node9\n5 cancel", "coordinator-host 'node9'"),
+        ("with coordinator-host node9\n5 cancel", "coordinator-host 'node9'"),
         ("with grace soon\n5 cancel", "grace period 'soon'"),
         ("with volumes many\n5 cancel", "volumes 'many'"),
         ("5 kill san", "unknown name 'san'"),
@@ -48,10 +48,10 @@ def test_valid_script_has_no_error() -> None:
         with mode DiskOnly
         0 vm sql01 on node1
         1 add node4
-        5 split node1,node2 node3,c1
+        5 partition node1,node2 node3,c1
         9 heal node1,node2 node3,c1
-        9 blind node4
-        10 heal blind node4
+        9 cut-witness node4
+        10 heal cut-witness node4
         11 witness down
         S6 kill coordinator
     """

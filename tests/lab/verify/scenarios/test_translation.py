@@ -38,11 +38,14 @@ def write(tmp_path):
         ("5 fault kill node1 for=20s", "5 kill node1; 25 restart node1"),
         ("5 fault kill node1; 25 restart node1", "5 kill node1; 25 restart node1"),
         ("5 fault kill owner for=20", "5 kill node1; 25 restart node1"),
-        ("5 fault pause node1 agent-only=true for=20s", "5 freeze node1; 25 thaw node1"),
-        ("5 fault cut node1 direction=in for=20s", "5 deafen node1; 25 heal deafen node1"),
+        ("5 fault pause node1 agent-only=true for=20s", "5 pause-agent node1; 25 unpause node1"),
+        (
+            "5 fault cut node1 direction=in for=20s",
+            "5 drop-inbound node1; 25 heal drop-inbound node1",
+        ),
         (
             "5 fault partition node1 for=20s",
-            "5 split node1 node2,node3; 25 heal node1 node2,node3",
+            "5 partition node1 node2,node3; 25 heal node1 node2,node3",
         ),
         ("5 run migrate --to=node3 db", "5 migrate db to node3"),
     ],

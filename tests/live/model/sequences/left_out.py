@@ -28,7 +28,7 @@ REASONS = {
         hosts stop, hosts replace, hosts restore
     """,
     "It is an alias, or another spelling of a fault that has a result.": """
-        fault resume, fault lose, fault strike, fault add
+        fault add
     """,
     "It needs another command to be running, and steps do not overlap.": "fault arm, job cancel",
     "Its result is a failure, whose handling the command does not wait for.": """

@@ -119,7 +119,6 @@ def test_pipeline_selects_the_expected_objects(ps, pipeline, names):
         "(Get-ClusterNode | sort -Descending)[0] -eq 'node2'",
         "@(Get-ClusterResource V* | group OwnerNode).Count -eq 2",
         "@((Get-ClusterResource V*).OwnerNode | select -Unique).Count -eq 2",
-        "$n.ToUpper() + ($n + '!') -ceq 'NODE1node1!'",
         "$n.State -eq 'up' -and $n.State -eq 0 -and $g.State -eq 0 -and $r.State -eq 2",
         "$g.GroupType -eq 111 -and $g.Priority -eq 2000 -and $n.DrainStatus -eq 'NotInitiated'",
         "$r.OwnerGroup.OwnerNode.Cluster.Name -eq 'c1' -and $r.Group -eq $g",

@@ -38,6 +38,8 @@ def test_simultaneous_kills_are_grouped_and_other_lines_stay_sequential() -> Non
 
 
 def test_commands_at_the_same_migration_step_are_grouped() -> None:
-    script = parse("5 migrate a to node2\nS6 freeze coordinator\nS6 rival coordinator\nS9 cancel")
+    script = parse(
+        "5 migrate a to node2\nS6 pause-agent coordinator\nS6 takeover coordinator\nS9 cancel"
+    )
 
     assert [len(lines) for _, lines in group_lines(script.lines)] == [1, 2, 1]

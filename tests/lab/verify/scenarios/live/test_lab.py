@@ -40,7 +40,9 @@ def test_topology_has_the_scripts_quorum_mode_and_scaled_times() -> None:
 
 
 def test_topology_has_the_nodes_relay_and_coordinators_the_script_needs() -> None:
-    script = parse("1 add node4\n5 cut-off node1\n6 freeze coordinator\n6 rival coordinator")
+    script = parse(
+        "1 add node4\n5 isolate node1\n6 pause-agent coordinator\n6 takeover coordinator"
+    )
 
     topology = topology_for(script)
 
@@ -55,7 +57,7 @@ MIGRATION = "0 vm a on node1\n5 migrate a to node2\n"
 @pytest.mark.parametrize(
     "words",
     [
-        *("5 blind node1", "with home node1", f"{MIGRATION}S12 kill node1"),
+        *("5 cut-witness node1", "with coordinator-host node1", f"{MIGRATION}S12 kill node1"),
         *("S6 kill node2", "when attempt 1 at S9: kill node2"),
         f"{MIGRATION}S6 kill node2\nexpect client-gap < 1s",
         f"with guest linux\n{MIGRATION}S6 kill node2",
@@ -78,14 +80,14 @@ def test_command_unsupported_only_in_containers_is_reported_with_its_line() -> N
 
 
 def test_containers_support_the_restart_of_an_isolated_node() -> None:
-    words = "5 cut-off node1\n6 kill node1\n7 revive node1"
+    words = "5 isolate node1\n6 kill node1\n7 restart node1"
 
     assert check_container_support(parse(words)) is None
 
 
 def test_drain_migrations_are_slowed_and_blackout_checks_use_a_light_guest() -> None:
     drain = parse("5 drain node1\nS6 kill node2")
-    asleep = parse(f"{MIGRATION}when attempt 1 at S6: freeze node1\nexpect blackout < 1s")
+    asleep = parse(f"{MIGRATION}when attempt 1 at S6: pause-agent node1\nexpect blackout < 1s")
 
     assert topology_for(drain).properties["MigrationRate"] == 40
     assert guest_for(asleep) == guest_for(parse("5 kill node1"))

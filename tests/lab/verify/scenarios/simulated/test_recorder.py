@@ -28,7 +28,7 @@ def test_a_guest_that_migrates_has_a_span_on_each_node_and_the_gap_is_its_blacko
 
 def test_guest_span_ends_at_lease_expiry_not_at_observation() -> None:
     """Expiry needs no event; a partitioned node's lease ends within 6 s."""
-    _, history = played("0 vm a on node1\n5 cut-off node1\n60 heal node1")
+    _, history = played("0 vm a on node1\n5 isolate node1\n60 heal node1")
 
     first, second = history.spans[:2]
     assert 5.0 < first.ended_s <= 11.0
@@ -38,7 +38,7 @@ def test_guest_span_ends_at_lease_expiry_not_at_observation() -> None:
 def test_trigger_injects_a_fault_in_the_middle_of_a_round() -> None:
     log, history = played(
         "0 vm a on node1\n5 migrate a to node2\nwhen round = 1 and sent > 40%: kill node2\n"
-        "40 revive node2"
+        "40 restart node2"
     )
 
     assert "# kill node2" in log
@@ -47,7 +47,7 @@ def test_trigger_injects_a_fault_in_the_middle_of_a_round() -> None:
 
 
 def test_probabilistic_triggers_are_determined_by_the_seed() -> None:
-    text = "0 vm a on node1\nwhen event 1201 times 9 chance 50%: kill-guest a\n30 look"
+    text = "0 vm a on node1\nwhen event 1201 times 9 chance 50%: kill-guest a\n30 sync"
     logs = [SimScenarioRunner(parse(text), seed).run() for seed in (1, 1, 2, 3, 4)]
 
     assert logs[0] == logs[1]
@@ -55,7 +55,7 @@ def test_probabilistic_triggers_are_determined_by_the_seed() -> None:
 
 
 def test_fault_without_effect_is_reported() -> None:
-    runner = SimScenarioRunner(parse("5 kill node1\nwhen event 9999: kill node2\n40 revive node1"))
+    runner = SimScenarioRunner(parse("5 kill node1\nwhen event 9999: kill node2\n40 restart node1"))
     runner.run()
 
     assert [words for words, _ in runner.ineffective_commands()] == ["line 2: kill node2"]
