@@ -13,7 +13,6 @@ LANGUAGE = Path(__file__).parents[4] / "docs/reference/scenarios.md"
     [
         ("5 dance node1", "unknown command 'dance node1'"),
         ("5 unpase node1", "did you mean 'unpause'"),
-        ("5 unpase node1", "did you mean 'unpause'"),
         ("5 cut-san", "'cut-san': expected cut-san NODE"),
         ("5 drop-outbound node9", "'drop-outbound node9': unknown name 'node9'"),
         ("5 drop-outbound node1\n6 heal drop-inbound node1", "no earlier line makes a cut"),
