@@ -38,7 +38,7 @@ ARG POWERSHELL=yes
 ARG HVLAB_CONDA_MIRROR
 WORKDIR /source
 COPY protocol/client/errors.py protocol/client/
-COPY protocol/errors.py protocol/
+COPY protocol/advice.py protocol/errors.py protocol/remedies.py protocol/
 COPY protocol/io/os_errors.py protocol/io/user_cache.py protocol/io/
 COPY lab/deploy/pwsh/cache.py lab/deploy/pwsh/download.py lab/deploy/pwsh/install.py lab/deploy/pwsh/
 RUN . /packages/trust.sh && if [ "$POWERSHELL" = no ]; then mkdir /opt/powershell; \
