@@ -183,7 +183,7 @@ def test_failed_migration_is_an_error_with_its_reason_and_windows_code(api, ps):
 
 
 def test_migration_reports_progress(api, ps):
-    copying = {**ATTEMPT, "state": "Copying", "live": {"pages_sent": 50, "pages_total": 100}}
+    copying = {**ATTEMPT, "state": "Copying", "live": {"fraction": 0.45}}
     api.respond("POST /vms/vm0/migrate", (202, {"attempt": 7}))
     api.respond(
         "GET /attempts/7", (200, copying), (200, {**ATTEMPT, "outcome": "completed", "ended_at": 1})
