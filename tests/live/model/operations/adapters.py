@@ -23,15 +23,6 @@ async def remove(lab, vm):
     )
 
 
-@operation(2, on=lambda lab: [vm for vm in subjects.vms(lab) if vm.adapters])
-async def set_vlan(lab, vm):
-    vlan = lab.random.randrange(1, 4095)
-    await lab.run(
-        f"vm set-adapter {quote(vm.name)} {vm.adapters[-1]['number']} --vlan-id {vlan}",
-        holds=lambda now: now.vms[vm.name].adapters[-1]["vlan_id"] == vlan,
-    )
-
-
 @operation(1, on=lambda lab: [vm for vm in subjects.running(lab) if vm.adapters])
 async def connect_and_repair(lab, vm):
     """Block a migration with a switch that only the VM's node has, then undo that."""

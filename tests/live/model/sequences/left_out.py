@@ -43,6 +43,13 @@ REASONS = {
     "It needs a node with a clock of its own, and changes nothing that a read shows.": """
         fault clock
     """,
+    "Its result is a stored setting, which the checker's model compares in `requests/`.": """
+        vm add-adapter, vm set-adapter, vm remove-adapter, vm insert, vm eject, vm remove-drive,
+        checkpoint rename, resource set, resource rename, disk rename, node rate,
+        network rename, switch create, switch set, switch rename, switch remove,
+        affinity create, affinity set, affinity delete, group-set create, group-set set,
+        group-set delete
+    """,
     "It takes many seconds, and leaves only its report.": "validate",
     "Its result is in the bytes of a file, which the model test of files reads.": """
         vhd compact, vhd merge, vhd set-parent, iso put

@@ -14,11 +14,6 @@ WITNESS_BYTES = 32 << 20
 SPARE_BYTES = 34 << 20
 """The sizes by which the witness's LUN and the spare one are told apart from the volumes."""
 
-RULE_KINDS = {
-    "affinity": ("/affinity-rules", Feature.AFFINITY_RULES),
-    "group-set": ("/group-sets", Feature.GROUP_SETS),
-}
-
 
 def _exported_vms(exports: Path) -> list[str]:
     return sorted(str(folder.relative_to(exports)) for folder in exports.glob("*/*"))
@@ -32,36 +27,25 @@ class Read(Lists):
     networks: dict[str, Row]
     groups: dict[str, Row]
     migration_networks: Row
-    switches: dict[str, list[str]]
-    """The nodes that have each switch."""
-
     checkpoints: dict[str, list[str]]
     """The names of each VM's checkpoints."""
 
     merging: set[str]
     """The VMs with a deleted checkpoint whose disks have yet to be merged."""
 
-    rules: dict[str, list[Row]]
-    """The affinity rules and the group sets, by the command for them, if the lab has such."""
-
     exports: list[str]
     """The folders of the exported VMs, relative to that of all exports."""
 
     @classmethod
     async def take(cls, api: Client, exports: Path) -> Self:
-        routes = ("/quorum", "/networks", "/groups", "/migration-networks", "/switches")
+        routes = ("/quorum", "/networks", "/groups", "/migration-networks")
         routes += ("/groups/Cluster%20Group",)
         replies = await asyncio.gather(
             Lists.fetch(api), *map(api.get, routes), return_exceptions=True
         )
         for error in (reply for reply in replies if isinstance(reply, BaseException)):
             raise error
-        lists, quorum, networks, groups, order, switches, core_group = replies
-        rules = {
-            command: [Row(**row) for row in await api.get(route)]
-            for command, (route, feature) in RULE_KINDS.items()
-            if Personality(quorum["personality"]).supports(feature)
-        }
+        lists, quorum, networks, groups, order, core_group = replies
         trees = [await api.get(path("vms", name, "checkpoints")) for name in lists.vms]
         return cls(
             **{field.name: getattr(lists, field.name) for field in fields(Lists)},
@@ -69,12 +53,10 @@ class Read(Lists):
             networks={row["name"]: Row(**row) for row in networks},
             groups={row["name"]: Row(**row) for row in (*groups, core_group)},
             migration_networks=Row(**order),
-            switches={row["name"]: row["nodes"] for row in switches},
             checkpoints={
                 tree["vm"]: [row["name"] for row in tree["checkpoints"]] for tree in trees
             },
             merging={tree["vm"] for tree in trees if tree["merge_pending"] or tree["job"]},
-            rules=rules,
             exports=_exported_vms(exports),
         )
 

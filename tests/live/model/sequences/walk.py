@@ -149,7 +149,6 @@ class Walk:
 async def walking(folder: Path, setup: Setup) -> AsyncIterator[Walk]:
     """Start a lab whose VM `web` has a client. `folder` gets its exports and other files."""
     (folder / "share").mkdir(parents=True)
-    (folder / "setup.iso").write_bytes(bytes(2048))
     lab = hvlab.Lab(topology=setup.topology, personality=setup.personality, check=setup.check)
     async with lab:
         if Personality(setup.personality).supports(Feature.COMPUTE_RESILIENCY):

@@ -1,4 +1,4 @@
-"""Nodes, quorum, networks, switches, rules and the cluster's properties."""
+"""Nodes, quorum, networks and the cluster's properties."""
 
 from itertools import permutations
 
@@ -101,11 +101,6 @@ def give_vote(done, node):
     votes_have_settled(done)
 
 
-@result_of("node rate {} {}MB/s", on=lambda now: each(now.members(), (0, 40)), weight=0.3)
-def limit_node(done, node, rate):
-    assert done.now.nodes[node].migration_rate_bytes_per_s == rate * 10**6
-
-
 @result_of(
     "node set {} --numa-spanning {}", on=lambda now: each(now.members(), ("on", "off")), weight=0.3
 )
@@ -161,50 +156,6 @@ def set_metric(done, network, metric):
 
 
 @result_of(
-    "network rename csv {}",
-    on=lambda now: sorted({"Cluster", "Storage"} - {now.networks["csv"].display_name}),
-    weight=0.3,
-)
-def rename_network(done, name):
-    assert done.now.networks["csv"].display_name == name
-
-
-def with_switch(now, switch):
-    return [node for node in now.switches.get(switch, ()) if node in now.members()]
-
-
-def without_switch(now):
-    taken = with_switch(now, "lab") + with_switch(now, "test")
-    return [node for node in now.members() if node not in taken]
-
-
-@result_of("switch create {} lab --type private", on=without_switch, weight=0.3)
-def create_switch(done, node):
-    assert node in done.now.switches["lab"]
-
-
-@result_of(
-    "switch set {} lab --notes changed",
-    on=lambda now: with_switch(now, "lab"),
-    reads="switch list {}",
-    weight=0.3,
-)
-def set_switch(done, node):
-    assert [row["notes"] for row in done.further if row["name"] == "lab"] == ["changed"]
-
-
-@result_of("switch rename {} lab test", on=lambda now: with_switch(now, "lab"), weight=0.3)
-def rename_switch(done, node):
-    assert node in done.now.switches["test"]
-    assert node not in with_switch(done.now, "lab")
-
-
-@result_of("switch remove {} test", on=lambda now: with_switch(now, "test"), weight=0.3)
-def remove_switch(done, node):
-    assert node not in with_switch(done.now, "test")
-
-
-@result_of(
     "switch mac-range {0} --minimum 00155D0A0{1}00 --maximum 00155D0A0{1}FF",
     on=lambda now: [(node, now.nodes[node].id % 10) for node in now.members()],
     weight=0.2,
@@ -235,34 +186,3 @@ def stop_cluster(done):
 def start_cluster(done):
     assert done.now.status.state == "Running"
     has_settled(done, NODES)
-
-
-def register_rules(command, options):
-    """A rule or set has at most one group, so that it restricts no other step."""
-
-    def with_groups(now, count):
-        return [rule.name for rule in now.rules.get(command, ()) if len(rule.groups) == count]
-
-    @result_of(
-        f"{command} create rule {options}",
-        on=lambda now: always(now) if now.rules.get(command) == [] else [],
-        weight=0.3,
-    )
-    def create(done):
-        assert with_groups(done.now, 0) == ["rule"]
-
-    @result_of(
-        f"{command} set {{}} add_groups={{}}",
-        on=lambda now: each(with_groups(now, 0), now.roles_in()),
-        weight=0.3,
-    )
-    def add_group(done, rule, vm):
-        assert [row.groups for row in done.now.rules[command]] == [[vm]]
-
-    @result_of(f"{command} delete {{}}", on=lambda now: with_groups(now, 1), weight=0.3)
-    def delete(done, rule):
-        assert done.now.rules[command] == []
-
-
-register_rules("affinity", "type=DifferentNode")
-register_rules("group-set", "startup_delay=0")

@@ -181,20 +181,6 @@ def move_disk(done, disk, node):
     assert spare(done.now).state == "Online"
 
 
-@result_of(
-    "disk rename {} {}",
-    "resource rename {} {}",
-    on=lambda now: [
-        (spare(now).name, name)
-        for name in ("Logs", "Data")
-        if spare(now) and spare(now).name != name
-    ],
-    weight=0.3,
-)
-def rename_disk(done, disk, name):
-    assert spare(done.now).name == name
-
-
 @result_of("csv add {}", on=available, weight=2)
 def add_volume(done, disk):
     is_reached_by_all(done, spare(done.now).volume)

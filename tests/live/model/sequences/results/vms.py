@@ -173,27 +173,6 @@ def remove_disk(done, vm):
     assert done.before.disks_of(vm)[1] not in done.now.vhds
 
 
-def with_adapters(now, count):
-    return [vm for vm in now.vms_in("Off") if len(now.vms[vm].adapters) == count]
-
-
-@result_of("vm add-adapter {}", on=lambda now: with_adapters(now, 1))
-def add_adapter(done, vm):
-    assert len(done.now.vms[vm].adapters) == 2
-
-
-@result_of("vm remove-adapter {} 2", on=lambda now: with_adapters(now, 2))
-def remove_adapter(done, vm):
-    assert len(done.now.vms[vm].adapters) == 1
-
-
-@result_of(
-    "vm set-adapter {} 1 --mac-spoofing {}", on=lambda now: each(now.vms_in(), ("on", "off"))
-)
-def set_adapter(done, vm, state):
-    assert done.now.vms[vm].adapters[0]["mac_spoofing"] == (state == "on")
-
-
 def dvd_slots(now, vm):
     return [drive["slot"] for drive in now.vms[vm].drives if drive["kind"] == "dvd"]
 
@@ -217,25 +196,6 @@ def add_dvd(done, vm):
 )
 def move_drive(done, vm, slot):
     assert dvd_slots(done.now, vm) == ["IDE:1:1"]
-
-
-@result_of("vm remove-drive {} {}", on=lambda now: dvd_drives(now, "Off"), weight=0.5)
-def remove_drive(done, vm, slot):
-    assert dvd_slots(done.now, vm) == []
-
-
-def discs(now, vm):
-    return [drive["path"] for drive in now.vms[vm].drives if drive["kind"] == "dvd"]
-
-
-@result_of("vm insert {} $DIR/setup.iso --slot {}", on=dvd_drives)
-def insert(done, vm, slot):
-    assert discs(done.now, vm)[0].endswith("setup.iso")
-
-
-@result_of("vm eject {} --slot {}", on=dvd_drives)
-def eject(done, vm, slot):
-    assert discs(done.now, vm) == [None]
 
 
 def on_shared_storage(now, *power_states):
@@ -278,17 +238,6 @@ def apply_checkpoint(done, vm, name):
         is_off(done, vm, "Saved")
     else:
         runs(done, vm)
-
-
-@result_of(
-    "checkpoint rename {} {} {}",
-    on=lambda now: [
-        (vm, old, new) for vm, new in new_checkpoints(now) for old in now.checkpoints[vm]
-    ],
-    weight=0.5,
-)
-def rename_checkpoint(done, vm, old, new):
-    assert done.now.checkpoints[vm] == [new]
 
 
 @result_of("checkpoint delete {} {}", on=checkpoints, weight=3)
@@ -341,12 +290,3 @@ def set_group(done, vm, priority):
 def reset_failures(done, vm):
     assert done.now.groups[vm].failovers == 0
     assert {resource["restarts"] for resource in done.now.groups[vm].resources} == {0}
-
-
-@result_of(
-    "resource set 'Virtual Machine '{} RestartThreshold={}",
-    on=lambda now: each(now.roles_in(), (2, 3)),
-    weight=0.5,
-)
-def set_resource(done, vm, threshold):
-    assert done.now.groups[vm].resources[-1]["settings"]["RestartThreshold"] == threshold
