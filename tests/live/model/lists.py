@@ -138,7 +138,7 @@ class Lists:
                 pending.append(f"{name} has a checkpoint job")
             is_steady = vm.running if vm.state == "Online" else vm.state in ("Offline", "Failed")
             is_steady = vm.power_state == "Paused" if vm.paused else is_steady
-            is_steady |= bool(self.fillers) and vm.power_state == "PausedCritical"
+            is_steady = is_steady or (self.fillers and vm.power_state == "PausedCritical")
             is_starting = vm.wish == "on" and vm.state == "Offline" and not vm.reason
             if self.is_served(vm) and (is_starting or not is_steady):
                 pending.append(f"{name} is {vm.state} on {vm.node} ({vm.reason})")

@@ -56,7 +56,7 @@ class Continuity:
                 lost.discard("sent_bytes_per_s")  # 0 while paused, and else not modelled
                 lost.discard("memory_demand_bytes")  # 0 until it runs, and else not modelled
                 if kind == "VM" and row.epoch != self._epochs.get(row.guid):
-                    lost.discard("dirty_bytes_per_s")  # its new node has not reported yet
+                    lost -= {"dirty_bytes_per_s", "running"}  # its new node has not reported yet
                 if kind == "VM" and row.power_state == "Starting":
                     lost.discard("guest_name")  # `node stop` does not wait for its VMs' starts
                 for key in sorted(lost):

@@ -18,7 +18,7 @@ REASONS = {
         image build, image convert, cluster backup, hosts init, hosts backup, cache clear
     """,
     "It runs labs or simulations of its own.": """
-        demo, play, chaos, bench, experiment, rehearse, whatif, sim, cache restore, cache store
+        demo, play, chaos, bench, experiment, rehearse, whatif, cache restore, cache store
     """,
     "It is a session or a client, whose effect is that of the commands in it.": """
         batch, shell, console, sconfig, client, vm ssh, vm console
