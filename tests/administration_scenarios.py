@@ -13,7 +13,7 @@ from coordinator.resources.core_groups import CLUSTER_GROUP
 from coordinator.vms.create_request import CreateVm
 from coordinator.vms.group_operations import MoveGroup
 from lab.verify.simulation.cluster import SHARE_WITNESS, WITNESS_BY_MODE, SimCluster, SimConfig
-from lab.verify.simulation.faults.catalog import Cut
+from lab.verify.simulation.cuts import Cut
 from lab.verify.simulation.invariants.status import check_status, watch_vote_counts
 from lab.verify.simulation.violation import Violation
 from lab.verify.simulation.witness import witness_path

@@ -19,17 +19,13 @@ from coordinator.vms.create_request import CreateVm
 from coordinator.vms.lifecycle import StartVm as StartVmRequest
 from coordinator.vms.lifecycle import StopVm
 from lab.verify.simulation.cluster import SimCluster, SimConfig
-from lab.verify.simulation.faults.catalog import (
-    cut_between,
-    cut_from_coordinators,
-    drop_outbound,
-    isolate,
-)
-from lab.verify.simulation.operators import wave_vm
+from lab.verify.simulation.cuts import cut_between, drop_outbound, isolate
+from lab.verify.simulation.guest import wave_vm
 from lab.verify.simulation.store import Outcome
 from lab.verify.simulation.violation import Violation
 from protocol.messages import Heartbeat, HeartbeatAnswer, StartVm
 from protocol.names import AttemptId, ClusterId, Epoch, NodeName, Step, Term, Timing, Verify, VmName
+from tests.rigs.sim.faults.catalog import cut_from_coordinators
 
 ONE, TWO, THREE = NodeName("node1"), NodeName("node2"), NodeName("node3")
 VM = VmName("vm1")

@@ -9,11 +9,12 @@ from coordinator.requests import Accepted, Request, Response
 from coordinator.vms.create_request import CreateVm
 from coordinator.vms.group_operations import MoveGroup
 from lab.verify.simulation.cluster import SimCluster, SimConfig
-from lab.verify.simulation.faults.catalog import NODE_FAULTS, Fault, cut_between
-from lab.verify.simulation.operators import POST_COPY
+from lab.verify.simulation.cuts import cut_between
 from lab.verify.simulation.storage.volume_operators import make_volumes
 from protocol.names import NodeName, Timing, Verify, VmName, VolumeName
 from protocol.windows.personalities import Personality
+from tests.rigs.sim.faults.catalog import NODE_FAULTS, Fault
+from tests.rigs.sim.load import POST_COPY
 from tests.rigs.sim.seeds.storage_seeds import ledger_vm
 
 VM = VmName("sql01")

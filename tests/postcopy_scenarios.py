@@ -8,18 +8,13 @@ from coordinator.migration.migrate_request import MigrateVm
 from coordinator.networks.network_plans import SetMigrationNetworks
 from coordinator.vms.create_request import CreateVm
 from lab.verify.simulation.cluster import SimCluster, SimConfig
-from lab.verify.simulation.faults.catalog import (
-    LAB_FAULTS,
-    NODE_FAULTS,
-    Cut,
-    Fault,
-    cut_from_coordinators,
-    paths_between,
-)
+from lab.verify.simulation.cuts import Cut, paths_between
+from lab.verify.simulation.guest import wave_vm
 from lab.verify.simulation.invariants.status import answering_coordinator
-from lab.verify.simulation.operators import PURE_POST_COPY, wave_vm
 from lab.verify.simulation.violation import Violation
 from protocol.names import NetworkName, NodeName, Timing, Verify, VmName
+from tests.rigs.sim.faults.catalog import LAB_FAULTS, NODE_FAULTS, Fault, cut_from_coordinators
+from tests.rigs.sim.load import PURE_POST_COPY
 
 VM = VmName("vm1")
 SOURCE, TARGET = NodeName("node1"), NodeName("node2")

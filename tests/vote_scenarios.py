@@ -7,12 +7,13 @@ from coordinator.quorum.reconfigure import SetQuorum
 from coordinator.store.interface import Row
 from coordinator.vms.create_request import CreateVm
 from lab.verify.simulation.cluster import DISK_WITNESS, SimCluster, SimConfig
-from lab.verify.simulation.faults.catalog import Cut, cut_from_coordinators
+from lab.verify.simulation.cuts import Cut
 from lab.verify.simulation.net import cuts_between
 from lab.verify.simulation.violation import Violation
 from lab.verify.simulation.witness import witness_path
 from protocol.names import NodeName, QuorumMode, Timing, VmName
 from tests.directed_scenarios import ONE, SPEC, THREE, TWO, VM, assert_recovers, stop_and_start_all
+from tests.rigs.sim.faults.catalog import cut_from_coordinators
 from tests.rigs.sim.invariants.stability import check_stability
 
 

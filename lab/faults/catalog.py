@@ -3,7 +3,7 @@
 The backends implement the faults under these names:
 
 * live: `lab.faults.live`, for commands, the console and scripts;
-* simulated: `lab.verify.simulation.faults` for seeds, `tests.rigs.sim.matrix.rows` for the
+* simulated: `tests.rigs.sim.faults` for seeds, `tests.rigs.sim.matrix.rows` for the
   matrix, `lab.verify.scenarios.simulated.runner` for scripts.
 
 Not every fault has both backends. The synonyms of scripts are in

@@ -59,12 +59,12 @@ from lab.verify.checker.record import KINDS
 from lab.verify.scenarios.execution import Diverged
 from lab.verify.scenarios.judged.runner import InvariantViolated
 from lab.verify.scenarios.live.triggers import TriggerMissed
-from lab.verify.simulation.faults.catalog import FAULTS
 from protocol.error_codes import OTHER_STATUSES, ErrorCode
 from protocol.event_ids import EventId
 from protocol.messages import RoundRecord
 from protocol.migration_options import MigrationOptions
 from tests.compatibility.pins import HERE, leaves
+from tests.rigs.sim.faults.catalog import FAULTS
 from tests.rigs.sim.faults.storage import STORAGE_FAULTS
 from tests.rigs.sim.matrix.cell_runner import CellResult, Verdict
 from tests.rigs.sim.matrix.cells import CELLS

@@ -412,3 +412,7 @@ def no_hook(_: SimCluster) -> None:
 
 def _ignore(_: object) -> None:
     pass
+
+
+def other_coordinator(coordinator: str) -> str:
+    return "c2" if coordinator == "c1" else "c1"

@@ -11,8 +11,19 @@ from dataclasses import dataclass, replace
 from agent.vm.holds import may_run
 from agent.vm.throttle import withheld_share
 from lab.verify.simulation.world import Clock, World
-from protocol.names import PAGE_BYTES, AttemptId, Epoch, Hold, Incarnation, VmName, VmSpec
+from protocol.names import (
+    PAGE_BYTES,
+    AttemptId,
+    Epoch,
+    Fill,
+    Hold,
+    Incarnation,
+    VmName,
+    VmSpec,
+    Workload,
+)
 
+WAVE_PAGES = 16
 PAGES_MAX, MODEL_PAGES = 64, 8
 """A guest with more than `PAGES_MAX` pages has `MODEL_PAGES` here, whatever its size."""
 
@@ -22,6 +33,12 @@ class LeasePage:
     """The lease expiry that an agent shares with its workers. Each incarnation has its own."""
 
     end_s: float = 0.0
+
+
+def wave_vm(steps_per_s: int, seed: int = 1, pages: int = WAVE_PAGES) -> VmSpec:
+    """Return a VM with the wave workload, whose memory can be checked for consistency."""
+    work = Workload("wave", steps_per_s * PAGE_BYTES)
+    return VmSpec(pages * PAGE_BYTES, work, Fill.ZERO, seed)
 
 
 def is_wave_consistent(pages: Sequence[int]) -> bool:

@@ -11,7 +11,7 @@ from coordinator.why.attempts import explain_attempt
 from coordinator.why.causes import Answer
 from coordinator.why.vms import explain_vm
 from lab.verify.simulation.cluster import SimCluster, SimConfig
-from lab.verify.simulation.operators import wave_vm
+from lab.verify.simulation.guest import wave_vm
 from protocol.names import NodeName, Priority, Timing, Verify, VmName
 
 ONE, TWO, THREE = NodeName("node1"), NodeName("node2"), NodeName("node3")

@@ -10,7 +10,7 @@ from coordinator.membership.pauses import PauseNode
 from coordinator.why.attempts import explain_attempt
 from coordinator.why.blackouts import explain_blackout
 from coordinator.why.causes import Answer
-from lab.verify.simulation.faults.catalog import cut_between
+from lab.verify.simulation.cuts import cut_between
 from protocol.names import AttemptId, Step
 from tests.coordinator.why.lab import ONE, SQL, THREE, TWO, WEB, AskedLab, by_question
 

@@ -23,7 +23,7 @@ from lab.net.loopback.fabric import lay_out
 from lab.net.relay.faults import NetworkPath
 from lab.net.relay.network import NetworkModel
 from lab.topology.topology import parse_topology
-from lab.verify.simulation.faults.catalog import cut_between, isolate
+from lab.verify.simulation.cuts import cut_between, isolate
 from lab.verify.simulation.topology.cluster import TopologyCluster
 from protocol.messages import Migrate, MoveStorage
 from protocol.names import LinuxGuest, Verify

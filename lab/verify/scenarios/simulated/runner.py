@@ -27,19 +27,23 @@ from lab.verify.scenarios.simulated.settling import SETTLED_WITHIN_S, run_until_
 from lab.verify.scenarios.simulated.translated_lines import TranslatedLines
 from lab.verify.scenarios.translation import Words
 from lab.verify.scenarios.triggers import Trigger, TriggerMonitor, line_random
-from lab.verify.simulation.cluster import WITNESS_BY_MODE, SimCluster, SimConfig, random_clock_rates
-from lab.verify.simulation.faults.catalog import (
+from lab.verify.simulation.cluster import (
+    WITNESS_BY_MODE,
+    SimCluster,
+    SimConfig,
+    other_coordinator,
+    random_clock_rates,
+)
+from lab.verify.simulation.cuts import (
     Cut,
     cut_between,
     cut_links,
     drop_inbound,
     drop_outbound,
     isolate,
-    other_coordinator,
 )
-from lab.verify.simulation.guest import SimWorker
+from lab.verify.simulation.guest import SimWorker, wave_vm
 from lab.verify.simulation.net import NetworkNoise, cuts_between
-from lab.verify.simulation.operators import wave_vm
 from lab.verify.simulation.storage.san import BLOCK_BYTES, PORTALS, SimSan
 from lab.verify.simulation.storage.volume_files import FILE_BLOCKS
 from lab.verify.simulation.storage.volume_operators import make_volumes, volume_problems

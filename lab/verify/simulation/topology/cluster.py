@@ -19,7 +19,7 @@ from lab.topology.networks import addresses
 from lab.topology.san import SAN, witness_lun
 from lab.topology.topology import Topology
 from lab.verify.simulation.cluster import SimCluster, SimConfig
-from lab.verify.simulation.faults.catalog import cut_links
+from lab.verify.simulation.cuts import cut_links
 from lab.verify.simulation.storage.san import PORTALS
 from lab.verify.simulation.topology.api import run_client
 from lab.verify.simulation.topology.model import simulated_part

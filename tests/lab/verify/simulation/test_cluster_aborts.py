@@ -6,12 +6,12 @@ from coordinator.migration.migrate_request import MigrateVm
 from coordinator.storage.volumes.plans import RedirectVolume
 from coordinator.vms.create_request import CreateVm
 from lab.verify.simulation.cluster import SimCluster, SimConfig
-from lab.verify.simulation.faults.catalog import KillCoordinator
 from lab.verify.simulation.storage.volume_operators import make_volumes
 from lab.verify.simulation.violation import Violation
 from protocol.names import Outcome, Step, Verify
 from protocol.windows.personalities import Personality
 from tests import mutants
+from tests.rigs.sim.faults.catalog import KillCoordinator
 from tests.rigs.sim.invariants import liveness
 from tests.rigs.sim.seeds.storage_seeds import ledger_vm
 

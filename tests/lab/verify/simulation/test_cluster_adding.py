@@ -5,10 +5,11 @@ import pytest
 from coordinator.membership.forming import JoinNode
 from coordinator.membership.shutdown import StopCluster
 from coordinator.requests import Accepted, Unknown
-from lab.verify.simulation.faults.catalog import LAB_FAULTS, Cut, paths_between
+from lab.verify.simulation.cuts import Cut, paths_between
 from protocol.names import QuorumMode, Timing
 from tests.administration_scenarios import SPARE, ask, lab
 from tests.directed_scenarios import ONE, THREE
+from tests.rigs.sim.faults.catalog import LAB_FAULTS
 from tests.rigs.sim.invariants.quorum import check_no_guest_pauses, vote_problems
 from tests.vote_scenarios import split
 

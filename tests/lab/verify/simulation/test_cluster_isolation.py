@@ -18,11 +18,12 @@ from coordinator.vms.lifecycle import StopVm
 from coordinator.vms.power import PauseVm, ResumeVm
 from coordinator.vms.saving import SaveVm
 from coordinator.why.outages import explain_downtime
-from lab.verify.simulation.faults.catalog import LAB_FAULTS, cut_between
+from lab.verify.simulation.cuts import cut_between
 from lab.verify.simulation.storage.volume_operators import submit_until
 from protocol.names import Step, Timing, Verify, VmName, VolumeName
 from protocol.windows.personalities import Personality
 from tests.isolation_scenarios import CONFIG, NODE1, NODE2, NODE3, PERIOD_S, VM, Lab
+from tests.rigs.sim.faults.catalog import LAB_FAULTS
 from tests.rigs.sim.faults.storage import PauseSan
 from tests.rigs.sim.seeds.storage_seeds import ledger_vm
 

@@ -11,9 +11,10 @@ from coordinator.vms.lifecycle import StartVm
 from coordinator.vms.power import PauseVm, ResumeVm, ShutDownVm
 from coordinator.vms.saving import SaveVm
 from lab.verify.simulation.cluster import SimCluster, SimConfig
+from lab.verify.simulation.guest import wave_vm
 from lab.verify.simulation.invariants.status import answering_coordinator
-from lab.verify.simulation.operators import POST_COPY, wave_vm
 from protocol.names import Timing, Verify, VmName
+from tests.rigs.sim.load import POST_COPY
 
 VM = VmName("vm1")
 

@@ -8,9 +8,8 @@ from coordinator.migration.attempts import CancelAttempt
 from coordinator.migration.migrate_request import MigrateVm
 from coordinator.vms.create_request import CreateVm
 from lab.verify.simulation.cluster import SimCluster, SimConfig
-from lab.verify.simulation.faults.catalog import cut_between
-from lab.verify.simulation.guest import SimWorker
-from lab.verify.simulation.operators import wave_vm
+from lab.verify.simulation.cuts import cut_between
+from lab.verify.simulation.guest import SimWorker, wave_vm
 from protocol.names import PAGE_BYTES, AttemptId, Hold, NodeName, Verify, VmName
 
 ONE, TWO = NodeName("node1"), NodeName("node2")

@@ -9,7 +9,7 @@ from agent.migration.reconnect_events import Reconnected
 from coordinator.migration.migrate_request import MigrateVm
 from coordinator.vms.create_request import CreateVm
 from lab.verify.simulation.cluster import SimCluster, SimConfig
-from lab.verify.simulation.operators import wave_vm
+from lab.verify.simulation.guest import wave_vm
 from protocol.names import AttemptId, NodeName, Step, Verify
 from tests.rigs.sim.matrix.cell_runner import SOURCE, TARGET, TIMING, VM
 

@@ -10,8 +10,8 @@ from coordinator.vms.create_request import CreateVm
 from coordinator.vms.lifecycle import StartVm, StopVm
 from coordinator.vms.reconfigure import SetVm
 from lab.verify.simulation.cluster import SimCluster, SimConfig
+from lab.verify.simulation.guest import wave_vm
 from lab.verify.simulation.invariants.status import answering_coordinator
-from lab.verify.simulation.operators import wave_vm
 from protocol.names import Timing, Verify
 from protocol.vm_settings.table import StoredSettings
 

@@ -8,10 +8,10 @@ from coordinator.membership.shutdown import StartCluster
 from coordinator.membership.stopping import StartNode, StopNode
 from coordinator.requests import Declined
 from coordinator.vms.lifecycle import StopVm
-from lab.verify.simulation.faults.catalog import LAB_FAULTS
 from protocol.error_codes import ErrorCode
 from protocol.names import QuorumMode
 from tests.isolation_scenarios import CONFIG, NODE1, NODE2, NODE3, VM, Lab
+from tests.rigs.sim.faults.catalog import LAB_FAULTS
 
 QUORUM_LOST = 1177
 

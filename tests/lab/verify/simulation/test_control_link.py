@@ -8,8 +8,9 @@ from agent.membership.leader_discovery import (
 )
 from lab.verify.scenarios.simulated.settling import run_until_settled
 from lab.verify.simulation.cluster import SimCluster, SimConfig
-from lab.verify.simulation.faults.catalog import Cut, PauseCoordinator
+from lab.verify.simulation.cuts import Cut
 from protocol.names import Timing
+from tests.rigs.sim.faults.catalog import PauseCoordinator
 
 TIMING = Timing(1.0, 20)
 MARGIN_S = 0.1

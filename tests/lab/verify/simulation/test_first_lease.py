@@ -7,7 +7,7 @@ from coordinator.membership.removing import RemoveCluster
 from coordinator.requests import Accepted
 from coordinator.vms.lifecycle import CreateVm
 from lab.verify.simulation.cluster import SimCluster, SimConfig
-from lab.verify.simulation.operators import wave_vm
+from lab.verify.simulation.guest import wave_vm
 from protocol.error_codes import ErrorCode
 from protocol.names import Timing
 from protocol.windows.personalities import Personality

@@ -5,7 +5,7 @@ import pytest
 from agent.migration.dialing import CONNECT_TIMEOUT_S
 from coordinator.vms.create_request import CreateVm
 from lab.verify.simulation.cluster import SimCluster, SimConfig
-from lab.verify.simulation.faults.catalog import cut_between
+from lab.verify.simulation.cuts import cut_between
 from protocol.names import Step, Timing
 from tests.directed_scenarios import ONE, SPEC, TWO, VM, move
 

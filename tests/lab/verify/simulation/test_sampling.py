@@ -4,7 +4,7 @@ from coordinator.migration.estimates import EstimateDrain, EstimateVm
 from coordinator.requests import Accepted, Response
 from coordinator.vms.create_request import CreateVm
 from lab.verify.simulation.cluster import SimCluster, SimConfig
-from lab.verify.simulation.operators import wave_vm
+from lab.verify.simulation.guest import wave_vm
 from protocol.names import PAGE_BYTES, NodeName, VmName
 
 ONE, TWO = NodeName("node1"), NodeName("node2")

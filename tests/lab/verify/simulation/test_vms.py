@@ -7,7 +7,7 @@ from agent import actions, events
 from coordinator.vms.create_request import CreateVm
 from lab.verify.simulation.agent import SimAgent
 from lab.verify.simulation.cluster import SimCluster
-from lab.verify.simulation.operators import wave_vm
+from lab.verify.simulation.guest import wave_vm
 from protocol.names import Epoch, Hold, NodeName, VmName
 
 ONE = NodeName("node1")

@@ -7,11 +7,11 @@ from coordinator.quorum.reconfigure import SetQuorum
 from coordinator.resources.core_groups import CLUSTER_GROUP
 from coordinator.vms.group_operations import MoveGroup
 from lab.verify.simulation.cluster import SHARE_WITNESS, WITNESS_BY_MODE
-from lab.verify.simulation.faults.catalog import LAB_FAULTS, NODE_FAULTS
 from protocol.names import QuorumMode, WitnessState
 from tests.administration_scenarios import ask, drain, lab
 from tests.directed_scenarios import ONE, THREE, TWO, assert_recovers
 from tests.rigs.sim.administrator import node_rows
+from tests.rigs.sim.faults.catalog import LAB_FAULTS, NODE_FAULTS
 from tests.rigs.sim.invariants import quorum
 
 SHARE = QuorumMode.NODE_AND_SHARE

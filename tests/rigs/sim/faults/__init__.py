@@ -1,1 +1,4 @@
-"""The faults that only the seeds and the matrix inject, such as those of shared storage."""
+"""The faults that the seeds and the matrix inject.
+
+Start at `catalog`, which defines the `Fault` protocol and lists the faults by name.
+"""

@@ -5,7 +5,7 @@ flapping.
 from dataclasses import dataclass
 
 from lab.verify.simulation.cluster import SimCluster
-from lab.verify.simulation.faults.catalog import Cut
+from lab.verify.simulation.cuts import Cut
 from lab.verify.simulation.net import NetPath
 from protocol.names import AttemptId, NodeName
 

@@ -10,8 +10,8 @@ from coordinator.properties import SetProperties
 from coordinator.requests import Accepted, Response
 from coordinator.vms.lifecycle import StartVm, StopVm
 from lab.verify.simulation.cluster import SimCluster
-from lab.verify.simulation.faults.quorum import OperatorChange
 from protocol.names import AttemptId, NodeName, Verify, VmName
+from tests.rigs.sim.faults.quorum import OperatorChange
 
 
 @dataclass(slots=True)

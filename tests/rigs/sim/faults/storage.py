@@ -4,20 +4,15 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from lab.verify.simulation.cluster import SimCluster
-from lab.verify.simulation.faults.catalog import (
-    Fault,
-    FaultyNetwork,
-    KillCoordinator,
-    PauseCoordinator,
-    isolate,
-)
-from lab.verify.simulation.faults.nodes import Freeze, KillAgent, KillFrozen
+from lab.verify.simulation.cuts import isolate
 from lab.verify.simulation.storage.san import PORTALS, SimSan
 from protocol.names import NodeName
 from protocol.scsi.commands import PersistentReserveOut
 from protocol.scsi.persistent import Kind, OutAction, OutParameters
 from protocol.scsi.sense import SenseKey
 from san.results import CommandResult
+from tests.rigs.sim.faults.catalog import Fault, FaultyNetwork, KillCoordinator, PauseCoordinator
+from tests.rigs.sim.faults.nodes import Freeze, KillAgent, KillFrozen
 
 
 def _san(cluster: SimCluster) -> SimSan:

@@ -14,15 +14,15 @@ from lab.verify.checker.invariants import check_record
 from lab.verify.checker.record import Line, Record
 from lab.verify.recording.simulated import SimRecorder
 from lab.verify.simulation.cluster import SimCluster, SimConfig
-from lab.verify.simulation.faults.catalog import Fault
+from lab.verify.simulation.guest import wave_vm
 from lab.verify.simulation.migration import SourceStreams
-from lab.verify.simulation.operators import wave_vm
 from lab.verify.simulation.storage.volume_operators import (
     make_volumes,
     repair_cluster,
     volume_problems,
 )
 from protocol.names import AttemptId, NodeName, QuorumMode, Step, Timing, VmName
+from tests.rigs.sim.faults.catalog import Fault
 from tests.rigs.sim.faults.unhealed import unhealed_faults
 from tests.rigs.sim.matrix.cells import Cell
 from tests.rigs.sim.matrix.rows import ROWS, FaultRow, Migration, Requirement

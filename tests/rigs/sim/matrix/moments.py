@@ -7,8 +7,8 @@ from dataclasses import dataclass
 
 from agent.migration import source_states, target_states
 from agent.policies import DEFAULT_POLICY
-from lab.verify.simulation.operators import POST_COPY
 from protocol.names import Step, Verify
+from tests.rigs.sim.load import POST_COPY
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,18 +10,11 @@ from dataclasses import dataclass
 from functools import partial
 
 from lab.verify.simulation.cluster import SimCluster
-from lab.verify.simulation.faults.catalog import (
-    LAB_FAULTS,
-    NODE_FAULTS,
-    CancelMigration,
-    Cut,
-    Fault,
-    cut_between,
-    paths_between,
-)
+from lab.verify.simulation.cuts import Cut, cut_between, paths_between
 from lab.verify.simulation.net import NetPath
 from protocol.names import AttemptId, NodeName, VmName
 from tests.rigs.sim.faults import operators
+from tests.rigs.sim.faults.catalog import LAB_FAULTS, NODE_FAULTS, CancelMigration, Fault
 from tests.rigs.sim.faults.network import Delay, Flap, LimitBandwidth, ResetConnection
 from tests.rigs.sim.faults.storage import STORAGE_FAULTS
 

@@ -7,8 +7,8 @@ from dataclasses import dataclass
 
 from coordinator.vms.create_request import CreateVm
 from lab.verify.simulation.cluster import WITNESS_BY_MODE, SimCluster, SimConfig
-from lab.verify.simulation.faults.catalog import Cut
-from lab.verify.simulation.operators import wave_vm
+from lab.verify.simulation.cuts import Cut
+from lab.verify.simulation.guest import wave_vm
 from lab.verify.simulation.witness import witness_path
 from protocol.names import NodeName, QuorumMode, Timing, VmName
 from tests.rigs.sim.partitions.partitions import (

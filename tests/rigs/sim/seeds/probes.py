@@ -15,7 +15,7 @@ from agent.storage.csv.client import Phase
 from coordinator.requests import Accepted, Request, Response
 from coordinator.vms.group_operations import MoveGroup, SetGroup
 from lab.verify.simulation.cluster import SimCluster
-from lab.verify.simulation.faults.catalog import Cut
+from lab.verify.simulation.cuts import Cut
 from lab.verify.simulation.storage.san import PORTALS
 from lab.verify.simulation.violation import Violation
 from protocol.names import NodeName, VmName

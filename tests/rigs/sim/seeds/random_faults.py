@@ -11,19 +11,19 @@ from random import Random
 from typing import Any
 
 from lab.verify.simulation.cluster import SimCluster, SimConfig, random_clock_rates
-from lab.verify.simulation.faults.catalog import (
+from lab.verify.simulation.cuts import cut_between
+from lab.verify.simulation.net import NetworkNoise
+from lab.verify.simulation.store import RequestNoise
+from protocol.names import AttemptId, NodeName, QuorumMode, Step, Timing
+from protocol.windows.personalities import Personality
+from tests.rigs.sim.faults.catalog import (
     ATTEMPT_FAULTS,
     FAULTS,
     LAB_FAULTS,
     NODE_FAULTS,
     CancelMigration,
     Fault,
-    cut_between,
 )
-from lab.verify.simulation.net import NetworkNoise
-from lab.verify.simulation.store import RequestNoise
-from protocol.names import AttemptId, NodeName, QuorumMode, Step, Timing
-from protocol.windows.personalities import Personality
 
 NO_STEP = "none"
 """The step under which a fault is counted if no migration was in progress."""

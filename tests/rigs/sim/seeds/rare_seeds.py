@@ -6,7 +6,7 @@ from random import Random
 
 from coordinator.vms.create_request import CreateVm
 from lab.verify.simulation.cluster import random_clock_rates
-from lab.verify.simulation.operators import wave_vm
+from lab.verify.simulation.guest import wave_vm
 from protocol.names import NodeName
 from protocol.units import plural
 from tests.rigs.sim.seeds.rare_sequences import SEQUENCES, VM, FaultContext

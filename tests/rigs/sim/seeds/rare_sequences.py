@@ -18,17 +18,11 @@ from coordinator.requests import Accepted, Response
 from coordinator.store.interface import Txn
 from coordinator.vms.lifecycle import StartVm, StopVm
 from lab.verify.simulation.cluster import SimCluster, SimConfig
-from lab.verify.simulation.faults.catalog import (
-    Cut,
-    cut_between,
-    cut_from_coordinators,
-    drop_outbound,
-    isolate,
-    paths_between,
-)
+from lab.verify.simulation.cuts import Cut, cut_between, drop_outbound, isolate, paths_between
 from lab.verify.simulation.store import Outcome
 from lab.verify.simulation.witness import witness_path
 from protocol.names import AttemptId, NodeName, QuorumMode, Step, Timing, Verify, VmName
+from tests.rigs.sim.faults.catalog import cut_from_coordinators
 
 VM = VmName("vm1")
 SHORT_LEASES, LONG_LEASES = Timing(2.0, 3, grace_s=200.0), Timing(2.0, 12, grace_s=200.0)

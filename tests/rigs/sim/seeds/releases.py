@@ -20,9 +20,9 @@ from coordinator.store.group_rows import MACHINE, default_name
 from coordinator.store.rule_rows import AffinityRule, GroupSet, Rule, RuleType
 from coordinator.vms.group_operations import SetGroup
 from lab.verify.simulation.cluster import SimCluster, SimConfig
-from lab.verify.simulation.faults.catalog import NODE_FAULTS, Fault
 from protocol.names import NodeName, VmName
 from protocol.windows.personalities import Feature, Personality
+from tests.rigs.sim.faults.catalog import NODE_FAULTS, Fault
 
 FIRST_SEED = 2000
 """Earlier seeds keep the personalities that they had when tests and documents named them."""

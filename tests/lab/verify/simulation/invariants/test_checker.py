@@ -7,9 +7,8 @@ import pytest
 
 from agent.actions import NodeRecord
 from coordinator.store.interface import Put, Txn
-from lab.verify.simulation.guest import LeasePage, SimWorker, is_wave_consistent
+from lab.verify.simulation.guest import LeasePage, SimWorker, is_wave_consistent, wave_vm
 from lab.verify.simulation.invariants.checker import CheckedStore, Checker
-from lab.verify.simulation.operators import wave_vm
 from lab.verify.simulation.violation import Violation
 from lab.verify.simulation.world import Clock, World
 from protocol.messages import ViewAcked

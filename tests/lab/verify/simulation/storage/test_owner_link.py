@@ -7,7 +7,7 @@ import pytest
 from agent.storage.csv.failback import ANSWERS_MIN, PROBE_INTERVAL_S
 from agent.storage.csv.network_choice import ATTACH_TIMEOUT_S, RETRY_INTERVAL_S
 from agent.storage.csv.silence import SILENCE_TIMEOUT_S
-from lab.verify.simulation.faults.catalog import Cut
+from lab.verify.simulation.cuts import Cut
 from lab.verify.simulation.net import NetworkNoise
 from protocol.names import Timing
 from tests.rigs.sim.faults.storage import LosePath, PauseSan

@@ -7,7 +7,7 @@ from coordinator.migration.migrate_request import MigrateVm
 from lab.common.errors import TopologyError
 from lab.topology.isos import iso_files
 from lab.topology.topology import builtin, builtin_names, parse_topology
-from lab.verify.simulation.faults.catalog import cut_links
+from lab.verify.simulation.cuts import cut_links
 from lab.verify.simulation.topology.cluster import TopologyCluster
 from lab.verify.simulation.topology.model import left_out
 from protocol.names import Verify

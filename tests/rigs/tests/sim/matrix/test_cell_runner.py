@@ -5,9 +5,9 @@ from typing import get_args
 import pytest
 
 from agent.migration import source_states, target_states
-from lab.verify.simulation.faults.catalog import FAULTS
-from lab.verify.simulation.operators import PURE_POST_COPY
+from tests.rigs.sim.faults.catalog import FAULTS
 from tests.rigs.sim.faults.storage import STORAGE_FAULTS
+from tests.rigs.sim.load import PURE_POST_COPY
 from tests.rigs.sim.matrix.cell_runner import RECOVERY_TIMEOUT_S, CellResult, Verdict, run_cell
 from tests.rigs.sim.matrix.cells import ALL_COMBINATIONS, CELLS, IMPOSSIBLE, Cell
 from tests.rigs.sim.matrix.moments import STATE_MOMENTS, STEP_MOMENTS

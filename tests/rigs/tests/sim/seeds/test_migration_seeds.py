@@ -7,10 +7,10 @@ import pytest
 from rich.console import Console
 
 from lab.verify.simulation.cluster import SimCluster, SimConfig
-from lab.verify.simulation.faults.catalog import FAULTS
 from protocol.errors import ProtocolError
 from protocol.messages import HelloRejected
 from protocol.names import Step
+from tests.rigs.sim.faults.catalog import FAULTS
 from tests.rigs.sim.seeds.migration_seeds import MigrationStats, coverage_table
 from tests.rigs.sim.seeds.random_faults import CODEC_EVERY, random_config
 

@@ -18,15 +18,16 @@ from coordinator.storage.volumes.plans import RedirectVolume
 from coordinator.vms.create_request import CreateVm
 from coordinator.vms.power import PauseVm, ResumeVm
 from lab.verify.simulation.cluster import SimCluster, SimConfig
-from lab.verify.simulation.faults.catalog import Cut, FaultyStore, Takeover, isolate
+from lab.verify.simulation.cuts import Cut, isolate
+from lab.verify.simulation.guest import wave_vm
 from lab.verify.simulation.net import NetworkNoise
-from lab.verify.simulation.operators import wave_vm
 from lab.verify.simulation.storage.san import PORTALS
 from lab.verify.simulation.storage.volume_operators import SETUP_TIMEOUT_S, volume_problems
 from lab.verify.simulation.witness import witness_path
 from protocol.names import QuorumMode, Timing, Verify
 from protocol.windows.personalities import Personality
 from tests.administration_scenarios import ask
+from tests.rigs.sim.faults.catalog import FaultyStore, Takeover
 from tests.rigs.sim.faults.storage import LosePath, PreemptKey, StallPath
 from tests.rigs.sim.invariants import liveness, quorum
 from tests.rigs.sim.invariants.stability import check_stability

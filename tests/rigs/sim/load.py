@@ -18,9 +18,9 @@ from coordinator.vms.create_request import CreateVm
 from coordinator.vms.group_operations import MoveGroup, SetGroup
 from coordinator.vms.lifecycle import DeleteVm, StartVm, StopVm
 from lab.verify.simulation.cluster import SimCluster
-from protocol.names import PAGE_BYTES, Fill, NodeName, Verify, VmName, VmSpec, Workload
+from lab.verify.simulation.guest import wave_vm
+from protocol.names import NodeName, Verify, VmName
 
-PAGES = 16
 POST_COPY = "post-copy"
 PURE_POST_COPY = "post-copy:rounds=0"
 POLICIES = (
@@ -39,12 +39,6 @@ PROPERTIES: dict[str, tuple[int, ...]] = {
 
 JOIN_PROBABILITY = 0.03
 """Probability that a request adds a non-member, so that evicted nodes eventually rejoin."""
-
-
-def wave_vm(steps_per_s: int, seed: int = 1, pages: int = PAGES) -> VmSpec:
-    """Return a VM with the wave workload, whose memory can be checked for consistency."""
-    work = Workload("wave", steps_per_s * PAGE_BYTES)
-    return VmSpec(pages * PAGE_BYTES, work, Fill.ZERO, seed)
 
 
 class Operators:

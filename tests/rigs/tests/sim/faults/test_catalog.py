@@ -6,16 +6,16 @@ from agent.policies import DEFAULT_POLICY
 from coordinator.migration.migrate_request import MigrateVm
 from coordinator.vms.create_request import CreateVm
 from lab.verify.simulation.cluster import SimCluster, SimConfig
-from lab.verify.simulation.faults.catalog import (
+from lab.verify.simulation.cuts import cut_between
+from lab.verify.simulation.guest import wave_vm
+from protocol.names import AttemptId, NodeName, QuorumMode, Step, Verify, VmName
+from tests.rigs.sim.faults.catalog import (
     ATTEMPT_FAULTS,
     FAULTS,
     LAB_FAULTS,
     NODE_FAULTS,
     CancelMigration,
-    cut_between,
 )
-from lab.verify.simulation.operators import wave_vm
-from protocol.names import AttemptId, NodeName, QuorumMode, Step, Verify, VmName
 
 ONE, TWO = NodeName("node1"), NodeName("node2")
 VM = VmName("vm1")

@@ -4,17 +4,20 @@ A fault counts only if it took effect: a cut must have blocked something, a froz
 missed something, and a killed one must have been running.
 """
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import Protocol
 
 from coordinator.membership.forming import JoinNode
 from coordinator.migration.attempts import CancelAttempt
 from coordinator.requests import Accepted, Response
-from lab.topology.san import SAN
-from lab.verify.simulation.cluster import SimCluster
-from lab.verify.simulation.faults.clocks import ClockDrift, StepWallClock
-from lab.verify.simulation.faults.nodes import (
+from lab.verify.simulation.cluster import SimCluster, other_coordinator
+from lab.verify.simulation.cuts import Cut, drop_inbound, drop_outbound, isolate, paths_between
+from lab.verify.simulation.store import Outcome
+from lab.verify.simulation.witness import witness_path
+from protocol.names import AttemptId, NodeName
+from tests.rigs.sim.faults.clocks import ClockDrift, StepWallClock
+from tests.rigs.sim.faults.nodes import (
     CrashWorker,
     Freeze,
     KillAgent,
@@ -22,7 +25,7 @@ from lab.verify.simulation.faults.nodes import (
     StorageFails,
     WipeState,
 )
-from lab.verify.simulation.faults.quorum import (
+from tests.rigs.sim.faults.quorum import (
     FaultyWitness,
     WitnessDown,
     change_quorum,
@@ -31,10 +34,6 @@ from lab.verify.simulation.faults.quorum import (
     evict,
     stop_node,
 )
-from lab.verify.simulation.net import NetPath
-from lab.verify.simulation.store import Outcome
-from lab.verify.simulation.witness import witness_path
-from protocol.names import AttemptId, NodeName
 
 JOIN_RETRY_S = 2.0
 
@@ -47,31 +46,6 @@ class Fault(Protocol):
     def heal(self) -> None: ...
 
     def took_effect(self) -> bool: ...
-
-
-@dataclass(slots=True)
-class Cut:
-    """Block a set of network paths."""
-
-    cluster: SimCluster
-    paths: tuple[NetPath, ...]
-    before: int = 0
-
-    def inject(self) -> bool:
-        self.before = self._lost()
-        for path in self.paths:
-            self.cluster.net.cut(path)
-        return bool(self.paths)
-
-    def heal(self) -> None:
-        for path in self.paths:
-            self.cluster.net.heal(path)
-
-    def took_effect(self) -> bool:
-        return self._lost() > self.before
-
-    def _lost(self) -> int:
-        return sum(self.cluster.net.lost[path] for path in self.paths)
 
 
 @dataclass(slots=True)
@@ -271,49 +245,6 @@ class CancelMigration:
         return self.accepted
 
 
-def other_coordinator(coordinator: str) -> str:
-    return "c2" if coordinator == "c1" else "c1"
-
-
-def paths_between(
-    cluster: SimCluster, senders: Iterable[str], receivers: Iterable[str]
-) -> tuple[NetPath, ...]:
-    """Return every path from one of `senders` to one of `receivers`, on all networks."""
-    to = tuple(receivers)
-    return tuple(
-        (network, sender, receiver)
-        for network in cluster.networks
-        for sender in senders
-        for receiver in to
-        if sender != receiver
-    )
-
-
-def isolate(cluster: SimCluster, node: NodeName) -> Cut:
-    """Return a cut of all network traffic to and from the node."""
-    others = cluster.hosts
-    return Cut(
-        cluster, (*paths_between(cluster, [node], others), *paths_between(cluster, others, [node]))
-    )
-
-
-def cut_between(cluster: SimCluster, host: str, other: str) -> Cut:
-    return Cut(
-        cluster,
-        (*paths_between(cluster, [host], [other]), *paths_between(cluster, [other], [host])),
-    )
-
-
-def drop_outbound(cluster: SimCluster, node: NodeName) -> Cut:
-    """Return a cut of everything that the node sends."""
-    return Cut(cluster, paths_between(cluster, [node], cluster.hosts))
-
-
-def drop_inbound(cluster: SimCluster, node: NodeName) -> Cut:
-    """Return a cut of everything that is sent to the node."""
-    return Cut(cluster, paths_between(cluster, cluster.hosts, [node]))
-
-
 def cut_from_coordinators(cluster: SimCluster, node: NodeName) -> Cut:
     coordinator_hosts = cluster.config.coordinator_hosts
     return Cut(
@@ -372,33 +303,3 @@ ATTEMPT_FAULTS = ("cut", "cancel")
 
 FAULTS = (*NODE_FAULTS, *LAB_FAULTS, *ATTEMPT_FAULTS)
 """Names from `lab.faults.catalog`. Seeds draw by position, so the order must not change."""
-
-
-class LinkCut(Cut):
-    """A cut that also takes the SAN's paths on its network."""
-
-    def inject(self) -> bool:
-        is_cut = super().inject()
-        self._announce()
-        return is_cut
-
-    def heal(self) -> None:
-        super().heal()
-        self._announce()
-
-    def _announce(self) -> None:
-        self.cluster.on_links_changed()
-        for machine in self.cluster.machines.values():
-            if machine.agent is not None:
-                machine.agent.call_soon(machine.agent.sense_carrier)
-
-    def took_effect(self) -> bool:
-        """A link that is down counts even if nothing uses it."""
-        return True
-
-
-def cut_links(cluster: SimCluster, network: str, node: str | None = None) -> LinkCut:
-    """Return a cut of the node's link to the network, or of every host's."""
-    hosts = (*(cluster.machines if cluster.is_coordinator_everywhere else cluster.hosts), SAN)
-    pairs = ((host, other) for host in hosts for other in hosts if node in (None, host, other))
-    return LinkCut(cluster, tuple((network, *pair) for pair in pairs))
