@@ -16,11 +16,11 @@ from lab.common.errors import LabError
 from lab.common.polling import Poll
 from lab.faults import healing
 from lab.faults.effects import BlockedFile, Effect, Killed, Paused
-from lab.faults.fabric_ops import operations_for
 from lab.faults.hits import counted_hits, has_hit_locally
 from lab.faults.interface import Fault
 from lab.faults.listing import ListedFault, Listing, Options
 from lab.faults.observing import LOCAL_KINDS, SAN_KINDS, local_effects, san_effects
+from lab.faults.process_ops import operations_for
 from lab.faults.scope import HealScope
 from lab.net.fabric.client_registry import cuts_of_ended_clients
 from lab.net.fabric.cuts import Cut

@@ -25,8 +25,8 @@ from lab.faults.effects import (
     cuts_in_force,
     in_force,
 )
-from lab.faults.fabric_ops import operations_for
 from lab.faults.listing import Listing
+from lab.faults.process_ops import operations_for
 from lab.net.fabric.cuts import Cut
 from lab.net.netns.records import write_cuts
 from lab.process.home import FAULT_LIST, LabRecord

@@ -15,7 +15,7 @@ from cli.session import Data
 from lab.common.errors import LabError
 from lab.common.polling import Poll, until
 from lab.faults.breakpoints import BOOT
-from lab.faults.fabric_ops import operations_for
+from lab.faults.process_ops import operations_for
 from lab.process.home import LabRecord
 from protocol.advice import advise
 from protocol.api.quorum import have_votes_settled

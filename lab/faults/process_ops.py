@@ -6,6 +6,7 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from cli.errors import Inconclusive
 from lab.common.errors import LabError
 from lab.common.polling import Poll
+from lab.deploy import shared_folder
 from lab.deploy.leaders import wait_for_leader
 from lab.deploy.supervisor import (
     COORDINATOR,
@@ -19,6 +20,7 @@ from lab.deploy.supervisor import (
     restart_store,
     signal_node,
 )
+from lab.net.fabric.layout import SUPERVISED
 from lab.process.home import CoordinatorRecord, LabRecord, NodeRecord, SanRecord, StoreRecord
 from lab.process.procfs import Process, command_name, stat
 from lab.process.procfs import send_signal as send
@@ -157,3 +159,10 @@ OPERATIONS: Mapping[str, ProcessOperation] = {
     "resume": unpause,
     "restart": restart,
 }
+
+
+def operations_for(record: LabRecord) -> Mapping[str, ProcessOperation]:
+    """Return the operations for the lab's fabric. In a container, the supervisor does a restart."""
+    if record.fabric == SUPERVISED:
+        return {**OPERATIONS, "restart": shared_folder.restart}
+    return OPERATIONS

@@ -7,8 +7,8 @@ from dataclasses import dataclass, field
 from cli.errors import Inconclusive
 from lab.faults import process_ops
 from lab.faults.effects import Effect, Killed, Paused, Starved
-from lab.faults.fabric_ops import operations_for
 from lab.faults.interface import Fault, FaultList
+from lab.faults.process_ops import operations_for
 from lab.process.procfs import Process, is_running, send_signal
 from protocol.units import plural
 
