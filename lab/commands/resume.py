@@ -406,7 +406,8 @@ async def _restart_exited(record: LabRecord, note: Note) -> LabRecord:
 
     The others, and their VMs, keep running.
     """
-    held_down = killed_by_faults(await ActiveFaults(record).current())
+    killed = killed_by_faults(ActiveFaults(record).stored())
+    held_down = {each.name: killed[each.name] for each in record.exited() if each.name in killed}
     for name, fault in sorted(held_down.items()):
         heal = advise("fault heal --id", str(fault.id))
         note(f"{record.name}: {name} stays down because of the fault {fault}: end it with {heal}")

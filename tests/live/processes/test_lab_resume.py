@@ -453,8 +453,8 @@ def test_only_down_and_fresh_delete_a_lab(make_cli):
     assert (first["resumed"], states(cli)) == (False, {"r": "running"})
 
     # Only the missing processes are started.
-    for program in ("node2", "coordinator"):
-        cli.data("fault", "kill", program)
+    lab = cli.home.lab("r")
+    asyncio.run(kill([lab.node("node2").process, lab.coordinators[0].process]))
     assert states(cli) == {"r": "degraded"}
     assert up(cli)["nodes"][0]["pid"] == first["nodes"][0]["pid"]
     assert states(cli) == {"r": "running"}
