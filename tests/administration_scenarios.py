@@ -14,7 +14,6 @@ from coordinator.vms.create_request import CreateVm
 from coordinator.vms.group_operations import MoveGroup
 from lab.verify.simulation.cluster import SHARE_WITNESS, WITNESS_BY_MODE, SimCluster, SimConfig
 from lab.verify.simulation.cuts import Cut
-from lab.verify.simulation.invariants.status import check_status, watch_vote_counts
 from lab.verify.simulation.violation import Violation
 from lab.verify.simulation.witness import witness_path
 from protocol.names import QuorumMode, Timing
@@ -23,6 +22,7 @@ from tests.directed_scenarios import ONE, SPEC, THREE, TWO, VM, assert_recovers
 from tests.rigs.sim.administrator import node_rows
 from tests.rigs.sim.invariants import quorum
 from tests.rigs.sim.invariants.stability import check_stability
+from tests.rigs.sim.invariants.status import check_status, watch_vote_counts
 from tests.vote_scenarios import split
 
 TIMING = Timing(1.0, 5)

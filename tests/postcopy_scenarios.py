@@ -7,10 +7,9 @@ from agent.migration import source_states, target_states
 from coordinator.migration.migrate_request import MigrateVm
 from coordinator.networks.network_plans import SetMigrationNetworks
 from coordinator.vms.create_request import CreateVm
-from lab.verify.simulation.cluster import SimCluster, SimConfig
+from lab.verify.simulation.cluster import SimCluster, SimConfig, answering_coordinator
 from lab.verify.simulation.cuts import Cut, paths_between
 from lab.verify.simulation.guest import wave_vm
-from lab.verify.simulation.invariants.status import answering_coordinator
 from lab.verify.simulation.violation import Violation
 from protocol.names import NetworkName, NodeName, Timing, Verify, VmName
 from tests.rigs.sim.faults.catalog import LAB_FAULTS, NODE_FAULTS, Fault, cut_from_coordinators

@@ -31,9 +31,8 @@ from lab.verify.recording.api import status_line
 from lab.verify.recording.file import ChangeFilter, new_record
 from lab.verify.recording.simulated_guests import SimGuestRecorder
 from lab.verify.simulation.agent import SimAgent
-from lab.verify.simulation.cluster import ClusterHook, SimCluster, no_hook
+from lab.verify.simulation.cluster import ClusterHook, SimCluster, answering_coordinator, no_hook
 from lab.verify.simulation.coordinator import CoordinatorProcess
-from lab.verify.simulation.invariants.status import answering_coordinator
 from lab.verify.simulation.storage.san import AcceptedWrite
 from lab.verify.simulation.violation import Violation
 from protocol.vm_settings.host import MIGRATIONS_MAX

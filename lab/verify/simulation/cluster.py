@@ -13,6 +13,7 @@ from coordinator import config as coordinator_config
 from coordinator.core import CoordinatorCore
 from coordinator.membership.forming import FormCluster
 from coordinator.requests import Request, Response
+from coordinator.status.snapshot import StatusSnapshot
 from lab.verify.simulation.agent import SimAgent
 from lab.verify.simulation.coordinator import SimCoordinator
 from lab.verify.simulation.guest import SimWorker
@@ -416,3 +417,12 @@ def _ignore(_: object) -> None:
 
 def other_coordinator(coordinator: str) -> str:
     return "c2" if coordinator == "c1" else "c1"
+
+
+def answering_coordinator(cluster: SimCluster) -> tuple[SimCoordinator, StatusSnapshot] | None:
+    """Return the coordinator of the latest term and its status, if its API would answer."""
+    coordinator = cluster.coordinators[cluster.leader]
+    process = coordinator.process
+    if process is None or process.frozen or not process.core.is_loaded:
+        return None
+    return coordinator, process.core.snapshot(lazy=True)

@@ -24,7 +24,6 @@ from protocol.api.attempts import Attempt
 from protocol.messages.power import GuestHeartbeat
 
 BOOT_POLL_INTERVAL_S = 0.1
-ATTEMPTS_MAX = 1000
 
 
 class LabObserver:

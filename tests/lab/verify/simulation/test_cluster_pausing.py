@@ -10,9 +10,8 @@ from coordinator.vms.create_request import CreateVm
 from coordinator.vms.lifecycle import StartVm
 from coordinator.vms.power import PauseVm, ResumeVm, ShutDownVm
 from coordinator.vms.saving import SaveVm
-from lab.verify.simulation.cluster import SimCluster, SimConfig
+from lab.verify.simulation.cluster import SimCluster, SimConfig, answering_coordinator
 from lab.verify.simulation.guest import wave_vm
-from lab.verify.simulation.invariants.status import answering_coordinator
 from protocol.names import Timing, Verify, VmName
 from tests.rigs.sim.load import POST_COPY
 

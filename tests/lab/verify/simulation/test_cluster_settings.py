@@ -9,9 +9,8 @@ from coordinator.requests import Accepted
 from coordinator.vms.create_request import CreateVm
 from coordinator.vms.lifecycle import StartVm, StopVm
 from coordinator.vms.reconfigure import SetVm
-from lab.verify.simulation.cluster import SimCluster, SimConfig
+from lab.verify.simulation.cluster import SimCluster, SimConfig, answering_coordinator
 from lab.verify.simulation.guest import wave_vm
-from lab.verify.simulation.invariants.status import answering_coordinator
 from protocol.names import Timing, Verify
 from protocol.vm_settings.table import StoredSettings
 

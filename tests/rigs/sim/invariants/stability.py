@@ -1,8 +1,8 @@
 """L16 and L18: while the faults do not change, views, boots, terms and the status settle."""
 
-from lab.verify.simulation.cluster import SimCluster
-from lab.verify.simulation.invariants.status import answering_coordinator, status_bound_s
+from lab.verify.simulation.cluster import SimCluster, answering_coordinator
 from lab.verify.simulation.violation import Violation
+from tests.rigs.sim.invariants.status import status_bound_s
 
 SAMPLE_INTERVAL_S = 5.0
 

@@ -20,7 +20,6 @@ from lab.verify.simulation.cluster import (
     random_clock_rates,
 )
 from lab.verify.simulation.cuts import Cut, paths_between
-from lab.verify.simulation.invariants.status import check_status
 from protocol.event_ids import EventId
 from protocol.names import (
     PAGE_BYTES,
@@ -37,6 +36,7 @@ from protocol.units import plural
 from protocol.windows.personalities import Feature, Personality
 from tests.rigs.sim.faults.catalog import LAB_FAULTS, NODE_FAULTS, Fault
 from tests.rigs.sim.invariants.stability import check_stability
+from tests.rigs.sim.invariants.status import check_status
 from tests.rigs.sim.load import Operators
 from tests.rigs.sim.seeds import releases
 from tests.rigs.sim.seeds.runner import Profile, Report, SeedRun

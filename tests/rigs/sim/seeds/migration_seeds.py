@@ -11,10 +11,10 @@ from dataclasses import dataclass
 from rich.table import Table
 
 from lab.verify.simulation.cluster import SimConfig
-from lab.verify.simulation.invariants.status import check_status
 from protocol.names import Step
 from protocol.units import plural
 from tests.rigs.sim.faults.catalog import FAULTS
+from tests.rigs.sim.invariants.status import check_status
 from tests.rigs.sim.load import POST_COPY, PURE_POST_COPY, Operators
 from tests.rigs.sim.seeds.random_faults import CELLS, NO_STEP, Cell, Chaos, random_config
 from tests.rigs.sim.seeds.releases import FeatureOperators, with_release

@@ -16,13 +16,13 @@ from coordinator.vms.create_request import CreateVm
 from coordinator.vms.group_operations import MoveGroup
 from lab.verify.simulation.cuts import Cut, paths_between
 from lab.verify.simulation.guest import wave_vm
-from lab.verify.simulation.invariants.status import check_status, watch_vote_counts
 from protocol.names import VmName
 from protocol.units import plural
 from tests.rigs.sim.administrator import GENERATORS, node_rows
 from tests.rigs.sim.faults.catalog import LAB_FAULTS, NODE_FAULTS, Fault
 from tests.rigs.sim.invariants import quorum
 from tests.rigs.sim.invariants.stability import check_stability
+from tests.rigs.sim.invariants.status import check_status, watch_vote_counts
 from tests.rigs.sim.load import Operators
 from tests.rigs.sim.seeds.lasting_seeds import random_config
 from tests.rigs.sim.seeds.runner import Profile, Report, SeedRun

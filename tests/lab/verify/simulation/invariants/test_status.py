@@ -16,12 +16,12 @@ from lab.verify.recording.simulated import SimRecorder
 from lab.verify.simulation.cluster import DISK_WITNESS, SimCluster, SimConfig
 from lab.verify.simulation.cuts import Cut
 from lab.verify.simulation.guest import wave_vm
-from lab.verify.simulation.invariants.status import check_status
 from lab.verify.simulation.violation import Violation
 from protocol.names import QuorumMode, Timing
 from protocol.windows.personalities import Personality
 from tests.mutants import instead
 from tests.rigs.sim.faults.catalog import cut_from_coordinators, cut_witness
+from tests.rigs.sim.invariants.status import check_status
 
 FOUR = ("node1", "node2", "node3", "node4")
 

@@ -3,9 +3,7 @@
 import math
 from collections.abc import Iterator
 
-from coordinator.status.snapshot import StatusSnapshot
-from lab.verify.simulation.cluster import SimCluster
-from lab.verify.simulation.coordinator import SimCoordinator
+from lab.verify.simulation.cluster import SimCluster, answering_coordinator
 from lab.verify.simulation.violation import Violation
 from lab.verify.simulation.witness import witness_path
 from protocol.api.vms import Vm
@@ -64,15 +62,6 @@ def watch_vote_counts(cluster: SimCluster) -> None:
     """Check I40 once a second from now on."""
     check_vote_counts(cluster)
     cluster.world.after(1.0, watch_vote_counts, cluster)
-
-
-def answering_coordinator(cluster: SimCluster) -> tuple[SimCoordinator, StatusSnapshot] | None:
-    """Return the coordinator of the latest term and its status, if its API would answer."""
-    coordinator = cluster.coordinators[cluster.leader]
-    process = coordinator.process
-    if process is None or process.frozen or not process.core.is_loaded:
-        return None
-    return coordinator, process.core.snapshot(lazy=True)
 
 
 def status_differences(cluster: SimCluster) -> Iterator[str]:
