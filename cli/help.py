@@ -37,8 +37,8 @@ class CommandWithHelp(TyperCommand):
                 is_eager=True,
                 expose_value=False,
                 callback=self._show_all,
-                help=f"Also show the {plural(count, 'option')} that hvlab only stores for scripts "
-                "to read back.",
+                help=f"Also show the {plural(count, 'option')} for settings that are descriptive "
+                "or not emulated.",
             )
             self.params.append(option)
 
