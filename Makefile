@@ -26,18 +26,19 @@ endif
 
 INSTALLED := $(VENV)/.installed
 RUNTIME := $(VENV)/.installed-runtime
+MANUAL_VENV := build/venv-manual
 PIP := $(VENV)/bin/python -m pip --quiet --disable-pip-version-check --no-input
 LINUX_IMAGE := $(VENV)/bin/python -m linux_image.io.cache >/dev/null
 COMPILE := $(VENV)/bin/python -W ignore -m compileall -qq -j 0
 # The last worker runs simulations, while the live tests of the others wait.
 PYTEST := PYTHONDONTWRITEBYTECODE= $(VENV)/bin/python -m pytest -q --dist loadfile --no-loadscope-reorder --max-worker-restart=0
 
-.PHONY: help help-all bytecode setup setup-extended demo demo-linux test test-sample test-extended test-all test-pythons test-fast check check-types docs sim chaos chaos-simulated chaos-storage explore fuzz bench \
+.PHONY: help help-all bytecode setup setup-extended demo demo-linux test test-sample test-extended test-all test-pythons test-fast check check-types docs manual sim chaos chaos-simulated chaos-storage explore fuzz bench \
 	traces trace-accuracy bench-setup linux-faults linux-migrations kvm-test console-commands help-examples install-test links model sequences requests mutants rehearsal-runs rehearse-mutants soak clean compose-up compose-demo compose-test compose-down
 
 ##@ Get started
 
-USER_TARGETS := demo|demo-linux|setup|test|bench|compose-up|compose-demo|compose-down|clean|help-all
+USER_TARGETS := demo|demo-linux|manual|setup|test|bench|compose-up|compose-demo|compose-down|clean|help-all
 
 help: ## list the main targets
 	@echo "hvlab: a failover cluster with live migration. Targets:"
@@ -52,6 +53,9 @@ demo: $(RUNTIME) ## migrate running VMs, kill nodes and cut networks in a tempor
 
 demo-linux: $(RUNTIME) ## live-migrate a Linux VM under an open ssh session; needs QEMU
 	@$(VENV)/bin/hvlab demo --linux
+
+manual: $(INSTALLED) $(MANUAL_VENV)/.installed ## build the manual as a site with search: build/manual/site/index.html
+	@$(VENV)/bin/python -m tests.rigs.manual.site $(MANUAL_VENV)/bin/zensical build/manual
 
 ##@ Set up
 
@@ -112,13 +116,12 @@ check-types: $(INSTALLED)
 	$(VENV)/bin/mypy --num-workers 2
 	$(VENV)/bin/mypy docs/examples/failures
 
-docs: $(INSTALLED) ## regenerate the types of settings and options, the command reference, the state diagrams and the look-up tables
+docs: $(INSTALLED) ## regenerate the types of settings and options, the index of commands, the state diagrams and the look-up tables
 	$(VENV)/bin/python -m tests.support.setting_types
 	$(VENV)/bin/python -m tests.support.option_types
 	$(VENV)/bin/python -m tests.support.command_index
 	$(VENV)/bin/python -m tests.rigs.manual.settings_reference docs/reference/vm-settings.md
 	$(VENV)/bin/python -m tests.rigs.manual.fabric_reference docs/concepts/networks.md
-	$(VENV)/bin/python -m lab.incidents.library docs/reference/incidents.md
 	$(VENV)/bin/python -m tests.rigs.manual.diagrams docs/internals/state-machines.md
 	$(VENV)/bin/python -m tests.support.api_tables
 	$(VENV)/bin/python -m tests.support.catalogue
@@ -266,6 +269,12 @@ $(INSTALLED): requirements.lock pyproject.toml
 
 $(RUNTIME): requirements-runtime.lock pyproject.toml
 	$(call install,requirements-runtime.lock)
+	@touch $@
+
+$(MANUAL_VENV)/.installed: requirements-manual.lock | $(INSTALLED)
+	@echo "setup: installing the packages of $< into $(MANUAL_VENV) (once)"
+	@$(VENV)/bin/python -m venv --clear --without-pip $(MANUAL_VENV)
+	@$(PIP) --python $(MANUAL_VENV)/bin/python install --no-compile --no-deps --require-hashes -r $<
 	@touch $@
 
 # Install the missing Debian packages of the list $(1) as root, and otherwise name them.

@@ -7,7 +7,11 @@ from hvlab.errors import Inconclusive
 
 
 class Clients:
-    """The results of `Lab.clients`. They can be read once its block has ended."""
+    """The results of `Lab.clients`. They can be read once its block has ended.
+
+    A dropped client counts once, and reconnects. A client that is still waiting when the block ends
+    gives up once it has waited 10 s in all.
+    """
 
     def __init__(self) -> None:
         self._result: Mapping[str, Any] | None = None
@@ -24,6 +28,7 @@ class Clients:
 
     @property
     def replies(self) -> int:
+        """How many requests got a reply."""
         return int(self._read("answers"))
 
     @property

@@ -34,7 +34,7 @@ FaultName = Literal[
     "call-fails", "reply-lost", "migration-fails", "migration-crawls", "stays-down",
     "job-fails", "cancel", "cancel-twice", "stalled-readers",
 ]  # fmt: skip
-"""The live faults; see docs/reference/faults.md."""
+"""The live faults; see docs/reference/fault-catalogue.md."""
 
 FaultCommand = Literal["restart", "unpause", "heal", "slow", "clock", "inject"]
 """The subcommands of `hvlab fault` that are not named after a fault."""

@@ -24,7 +24,7 @@ Program = str | Sequence[str | os.PathLike[str]]
 
 
 class NamedClient:
-    """See `Lab.add_client`. As a context manager, it ends when the block does.
+    """A machine that `Lab.add_client` has added. As a context manager, it ends with the block.
 
     ```python
     async with await lab.add_client("app") as app:

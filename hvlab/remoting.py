@@ -68,7 +68,10 @@ class ScriptResult:
 
 
 class ScriptFailed(LabError):
-    """A PowerShell script wrote an error or exited with another code than 0."""
+    """A PowerShell script wrote an error or exited with another code than 0.
+
+    `result` is its `ScriptResult`.
+    """
 
     definite = False
 

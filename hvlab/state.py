@@ -46,6 +46,8 @@ class Disruption:
 
     length_s: float
     cause: str | None
+    """One of the causes in docs/reference/pytest.md; None if it is not known."""
+
     node: str | None
     """Where the VM ran when it began."""
 
@@ -90,7 +92,8 @@ class Vm:
     steps: int | None
     """The number of steps that the guest has executed. A cold start resets it to 0.
 
-    None if it is not known, as for a checkpoint that has not resumed.
+    It does not fall in a migration or a save. None if it is not known: for a checkpoint or an
+    import that has not resumed, and until a node reports to a new leader.
     """
 
     address: str
@@ -245,6 +248,8 @@ class ClusterState:
 
     has_quorum: bool
     nodes: Mapping[str, Node]
+    """By name, like `vms`, `volumes` and `networks`."""
+
     vms: Mapping[str, Vm]
     isolation_waits: tuple[str, ...] = field(default=(), compare=False)
     """Sentences that say which VMs wait for an isolated node, and for how much longer."""

@@ -1,4 +1,7 @@
-"""Checks the manual against the code: generated pages, tables, commands, paths and links."""
+"""Checks the manual against the code: generated pages, tables, commands and paths.
+
+`make manual` checks the links.
+"""
 
 import ast
 import dataclasses
@@ -14,10 +17,9 @@ import pytest
 import typer
 
 import cli.errors
-from lab import command_reference
 from lab.__main__ import program
 from lab.verify.checker import invariants, record
-from tests.rigs.manual import diagrams
+from tests.rigs.manual import command_reference, diagrams
 from tests.support import api_tables, command_index
 
 ROOT = Path(__file__).parent.parent
@@ -81,7 +83,7 @@ def test_every_diagram_is_shown() -> None:
 
 
 @pytest.mark.parametrize("page", api_tables.PAGES, ids=relative)
-def test_tables_of_events_operations_and_errors_are_up_to_date(page: Path) -> None:
+def test_tables_of_events_and_errors_are_up_to_date(page: Path) -> None:
     text = page.read_text()
 
     assert text == api_tables.regenerate(text), "run make docs"
@@ -99,15 +101,24 @@ def test_command_index_is_up_to_date() -> None:
     assert command_index.SUMMARIES.read_text() == command_index.summaries(), "run make docs"
 
 
-def test_examples_in_the_help_use_existing_commands_and_options(root_command, tmp_path) -> None:
+@pytest.fixture(scope="module")
+def command_page() -> str:
+    return "\n\n".join(command_reference.command_blocks())
+
+
+def test_examples_in_the_help_use_existing_commands_and_options(
+    root_command, command_page, tmp_path
+) -> None:
     page = tmp_path / "commands.md"
-    page.write_text(command_reference.page())
+    page.write_text(command_page)
 
     assert arguments_of(page, "hvlab")
     assert_commands_exist(page, root_command)
 
 
-def test_command_reference_has_every_spelling_but_the_internal_ones(root_command: Any) -> None:
+def test_command_reference_has_every_spelling_but_the_internal_ones(
+    root_command: Any, command_page: str
+) -> None:
     internal = (
         "hvlab cache restore",
         "hvlab cache store",
@@ -118,7 +129,7 @@ def test_command_reference_has_every_spelling_but_the_internal_ones(root_command
         "hvlab power --late-service",
         "hvlab power --report-vacated",
     )
-    sections = re.split(r"^#+ (?=hvlab )", command_reference.page(), flags=re.MULTILINE)[1:]
+    sections = re.split(r"^#+ (?=hvlab )", command_page, flags=re.MULTILINE)[1:]
 
     def check(name: str, command: Any) -> None:
         matching = [text for text in sections if text.startswith(f"{name}\n")]
@@ -306,36 +317,16 @@ def test_readme_has_the_headline_figures_of_the_benchmarks_page() -> None:
     assert table_under("Performance", README) == figures
 
 
-# ---- Links
+# ---- The indexes
 
 
-def anchors(path: Path) -> set[str]:
-    """Return the anchors of a page's headings: lower case, hyphens for spaces, no punctuation."""
-    headings = re.findall(r"^#+ (.+)$", FENCE.sub("", path.read_text()), re.MULTILINE)
-    return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
-
-
-def links(path: Path) -> Iterator[tuple[Path, str]]:
-    """Yield the target file and the anchor of each link into the repository."""
-    for link in re.findall(r"\]\(([^)\s]+)\)", FENCE.sub("", path.read_text())):
-        if not re.match(r"[a-z]+:", link):
-            file, _, anchor = link.partition("#")
-            yield (path.parent / file if file else path).resolve(), anchor
-
-
-@pytest.mark.parametrize("path", DOCS, ids=relative)
-def test_links_are_not_broken(path: Path) -> None:
-    broken = [
-        f"{target}#{anchor}"
-        for target, anchor in links(path)
-        if not target.exists() or (anchor and anchor not in anchors(target))
-    ]
-
-    assert not broken
+def linked_files(path: Path) -> Iterator[Path]:
+    for link in re.findall(r"\]\(([^)#:\s]+)[#)]", path.read_text()):
+        yield (path.parent / link).resolve()
 
 
 def test_indexes_list_every_page() -> None:
-    listed = {target for index in INDEXES for target, _ in links(index)}
+    listed = {target for index in INDEXES for target in linked_files(index)}
 
     missing = [relative(path) for path in ROOT.glob("docs/**/*.md") if path.resolve() not in listed]
 

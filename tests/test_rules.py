@@ -387,7 +387,8 @@ def undocumented(root: Path) -> list[str]:
     groups = {"": project["dependencies"], **project["optional-dependencies"]}
     rows = (root / "docs/internals/dependencies.md").read_text()
     for extra, wanted in groups.items():
-        lock = root / ("requirements-fuzz.lock" if extra == "fuzz" else "requirements.lock")
+        has_own_lock = extra in ("fuzz", "manual")
+        lock = root / (f"requirements-{extra}.lock" if has_own_lock else "requirements.lock")
         for name in map(normalized_name, wanted):
             if not re.search(rf"^\| {name} \|", rows, re.MULTILINE):
                 problems.append(f"dependencies.md has no row for {name}")

@@ -39,11 +39,13 @@ class Lab(LabVms, LabFaults, LabGuests, LabScripts):
         await lab.expect(lambda cluster: cluster.vms["sql01"].node != "node1")
     ```
 
-    The nodes are named node1, node2 and so on, and a node is declared down after 2.5 s without
-    heartbeats. For any other setup, pass `topology`: a file path, YAML text, or the name of a
-    bundled topology. `fabric` selects how the networks are implemented. `relay` enables link faults
-    on the default fabric too. `winrm` gives each node a WinRM endpoint. Outside an event loop, use
-    a plain `with`.
+    There are three `nodes` by default. They are named node1, node2 and so on, and a node is
+    declared down after 2.5 s without heartbeats. For any other setup, pass `topology` instead: a
+    file path, YAML text with a line break, or the name of a bundled topology. Outside an event
+    loop, use a plain `with`.
+
+    `fabric` selects how the networks are implemented: "loopback", "netns" or "compose". `relay`
+    enables link faults on "loopback" too. `winrm` gives each node a WinRM endpoint.
 
     `personality` is the Windows Server version to emulate, such as "2022", in place of the
     topology's. It brings that version's defaults: later ones take longer to declare a node down,

@@ -103,9 +103,11 @@ class LabBase:
         return self._connection.api
 
     async def run(self, *words: Argument, **options: Option) -> Any:
-        """Run an `hvlab` command with `--json` and return its parsed output. See `hvlab --help`.
+        """Run an `hvlab` command with `--json` and return its parsed output.
 
-        Raises `Failed` if an operation ends without the requested state. Calls run concurrently.
+        Arguments are strings without line breaks, numbers or paths. docs/reference/commands.md has
+        the commands. Raises `Failed` if an operation ends without the requested state. Calls run
+        concurrently.
 
         ```python
         await lab.run("drain", "node1")

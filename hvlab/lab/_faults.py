@@ -29,7 +29,8 @@ class LabFaults(LabBase):
     ) -> Fault:
         """Inject a fault now, like `hvlab fault`, and return its handle once it has taken effect.
 
-        It lasts until it is healed, or for the time `for_`.
+        It lasts until it is healed, or for the time `for_`. docs/reference/fault-catalogue.md has
+        each fault's target and options. `kind` can also be another subcommand, such as `restart`.
 
         ```python
         await lab.fault("kill", "node1")

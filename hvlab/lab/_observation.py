@@ -160,7 +160,7 @@ class LabObservation(LabBase):
     async def events(self, *, after: int = 0, **filters: str | int) -> list[Event]:
         """Return the events after index `after`, oldest first.
 
-        `filters` are the parameters of `GET /log`; see docs/reference/api.md. After
+        `filters` are the parameters of `GET /log`; see docs/reference/api-operations.md. After
         `reset_between_tests`, the events begin with the test.
 
         ```python

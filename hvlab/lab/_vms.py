@@ -129,7 +129,7 @@ class LabVms(LabObservation):
 
         Raises `Refused` if it cannot start, `Failed` if the guest is lost after the commit, and
         `Inconclusive` if it is still running after `within_s`. `how` holds further fields of
-        `POST /vms/{vm}/migrate`; see docs/reference/api.md.
+        `POST /vms/{vm}/migrate`; see docs/reference/api-operations.md.
 
         ```python
         moved = await lab.migrate("sql01", to="node2", verify="full")

@@ -1,33 +1,15 @@
-"""Reads the built-in incidents. `make docs` runs it to write docs/reference/incidents.md.
+"""Reads the built-in incidents.
 
 A script begins with comments: its title, then a paragraph for each of `SECTIONS`.
 """
 
 import re
-import sys
 from dataclasses import dataclass
 from itertools import takewhile
 from pathlib import Path
 
 FOLDER = Path(__file__).parent
 SECTIONS = ("Version", "Symptom", "Events", "Cause", "Fix")
-
-INTRODUCTION = """\
-# Incidents
-
-`make docs` generates this page.
-
-Each incident is a [scenario](scenarios.md) that shows the symptom and then applies the fix.
-`hvlab incident show` gives its versions of Windows, symptom, events, cause and fix.
-[Windows versions](windows-versions.md) says which facts about Windows are unconfirmed.
-
-```sh
-hvlab incident list                          # what happens in each
-hvlab incident show slow-failover            # its text, script and topology
-hvlab play slow-failover                     # in virtual time, with the events as they are logged
-hvlab play slow-failover --fabric loopback   # on a live lab, with shortened timers
-```
-"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,11 +38,3 @@ def read(name: str) -> Incident:
 def resolve(path: Path) -> Path:
     """Return the folder of the incident that `path` names, unless there is a file of that name."""
     return FOLDER / path if not path.exists() and str(path) in names() else path
-
-
-def page() -> str:
-    return INTRODUCTION + "\n" + "".join(f"* `{name}`\n" for name in names())
-
-
-if __name__ == "__main__":
-    Path(sys.argv[1]).write_text(page(), encoding="utf-8")

@@ -144,6 +144,8 @@ SUFFIXES = {
 
 
 def language_of(path: Path) -> str | None:
+    if path.name.endswith(".min.js"):  # an unchanged copy of a library
+        return None
     if path.suffix or not path.is_file():
         return SUFFIXES.get(path.suffix)
     with path.open("rb") as file:

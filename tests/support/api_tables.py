@@ -1,4 +1,4 @@
-"""Writes the manual's tables of events, API operations and error codes. `make docs` runs it."""
+"""Writes the manual's tables of events and error codes. `make docs` runs it."""
 
 import ast
 import enum
@@ -8,10 +8,8 @@ import re
 from collections.abc import Callable, Iterable
 from pathlib import Path
 
-from coordinator.io.api.route import OK
 from protocol.error_codes import OTHER_STATUSES, ErrorCode
 from protocol.event_ids import EventId
-from tests.support.coordinator.api_registry import all_routes
 from tests.support.coordinator.eventlog_entries import raised
 
 REFERENCE = Path(__file__).parents[2] / "docs/reference"
@@ -48,14 +46,6 @@ def events(ids: Iterable[EventId]) -> str:
     return table(("id", "level", "event"), rows)
 
 
-def operations() -> str:
-    rows = []
-    for route in sorted(all_routes(), key=lambda route: route.path.split("/")):
-        status = "" if route.status == OK else f" ({int(route.status)})"
-        rows.append((f"`{route.method} {route.path}`{status}", route.summary))
-    return table(("request", "summary"), rows)
-
-
 def code_label(code: ErrorCode) -> str:
     return f"`{code}`" if code.win32 is None else f"`{code}` ({code.win32.value})"
 
@@ -79,7 +69,6 @@ def error_codes() -> str:
 TABLES: dict[str, Callable[[], str]] = {
     "windows-events": lambda: events(event for event in EventId if event.value not in HVLAB_IDS),
     "hvlab-events": lambda: events(event for event in EventId if event.value in HVLAB_IDS),
-    "operations": operations,
     "error-codes": error_codes,
 }
 

@@ -23,7 +23,6 @@ WITH_HELP = (
 WITHOUT_HELP = (
     "windows.pwsh.io.build",
     "lab.deploy.pwsh.install",
-    "lab.command_reference",
     "lab.containers.console_service",
     "lab.containers.edited_topology",
     "lab.containers.folder_owner",
@@ -31,7 +30,6 @@ WITHOUT_HELP = (
     "lab.containers.stores",
     "lab.containers.supervisor",
     "lab.containers.vm_proxy",
-    "lab.incidents.library",
     "linux_image.io.cache",
     "tests.fuzz.__main__",
     "tests.guide.__main__",

@@ -7,10 +7,10 @@ from typer.testing import CliRunner
 
 import hvlab
 from cli.app import SUBJECTS
-from lab.command_reference import walk
 from lab.commands.program import program
 from protocol.io.packages import ROOT
 from protocol.vm_settings.table import GENERATED_SETTINGS
+from tests.rigs.manual.command_reference import walk
 
 
 @pytest.mark.parametrize("flag", ["--version", "-V"])

@@ -15,9 +15,9 @@ from cli.mistakes.calls import find_call, is_malformed
 from cli.mistakes.corrections import corrections
 from cli.mistakes.doubts import misread_option
 from cli.mistakes.help_words import respell_help
-from lab.command_reference import walk
 from lab.commands.program import program
 from protocol.io.packages import ROOT
+from tests.rigs.manual.command_reference import walk
 
 EN_DASH = "\N{EN DASH}"
 EM_DASH = "\N{EM DASH}"

@@ -1,9 +1,8 @@
-"""The manual lists the faults and roles that tests and scenarios can name."""
+"""The manual says for each live fault what counts as a hit."""
 
 from pathlib import Path
 
 from lab.faults.live import LIVE_FAULTS
-from lab.faults.roles import ROLES
 
 PAGE = (Path(__file__).parents[3] / "docs/reference/faults.md").read_text()
 
@@ -23,18 +22,6 @@ def table(heading):
 
 def pairs(heading):
     return {first: second for first, (second,) in table(heading).items()}
-
-
-def test_catalogue_names_every_live_fault():
-    listed = [name for cell in pairs("## Catalogue").values() for name in cell.split(", ")]
-
-    assert sorted(listed) == sorted(LIVE_FAULTS)
-
-
-def test_roles_are_listed():
-    section = PAGE.split("\n## Targets and requirements\n")[1].split("\n## ")[0]
-
-    assert [role for role in ROLES if f"`{role}`" not in section] == []
 
 
 def test_every_live_fault_has_its_evidence_listed():

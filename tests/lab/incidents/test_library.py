@@ -9,13 +9,11 @@ from lab.verify.scenarios.execution import load_script, run_simulated
 from lab.verify.scenarios.live.lab import check_live_support, topology_for
 from lab.verify.scenarios.simulated.preparation import prepare
 
-PAGE = Path(__file__).parents[3] / "docs/reference/incidents.md"
 each_incident = pytest.mark.parametrize("name", library.names())
 
 
-def test_page_is_up_to_date():
+def test_library_has_the_built_in_incidents():
     assert len(library.names()) >= 12
-    assert PAGE.read_text() == library.page(), "run make docs"
 
 
 @each_incident

@@ -29,9 +29,9 @@ import typer.main
 
 from cli.errors import EXIT_FAILED, EXIT_INCONCLUSIVE, EXIT_NO_API, EXIT_OK
 from cli.help import examples_of
-from lab.command_reference import walk
 from lab.commands.program import program
 from tests.live.cli import ROOT, WITHIN_S, Cli
+from tests.rigs.manual.command_reference import walk
 from tests.support.environment import without_settings
 
 FOLDER = Path(__file__).parent

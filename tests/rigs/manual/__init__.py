@@ -1,1 +1,1 @@
-"""Generates the pages of the manual that describe settings, fabrics and state machines."""
+"""Generates the parts of the manual that describe the code. `site/` builds it as a web site."""
