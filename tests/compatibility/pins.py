@@ -1,10 +1,12 @@
 """The files that each release has written, and the comparison with what is pinned."""
 
 import functools
+import json
 import tarfile
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
+from protocol.renamed_fields import MIGRATION_FIELDS, with_current_names
 from tests.compatibility.interface import documented
 
 HERE = Path(__file__).parent
@@ -67,6 +69,12 @@ def assert_kept(before: Iterable[str], now: Iterable[str]) -> None:
     """Fail if a line of `before` is missing from `now`. New lines are fine."""
     missing = sorted(set(before) - set(now))
     assert not missing, "removed or renamed:\n" + "\n".join(missing)
+
+
+def read_answers(path: Path):
+    """Return what an earlier release's commands printed, with the field names of today."""
+    names = MIGRATION_FIELDS | {"holds": "pause_reasons"}
+    return with_current_names(json.loads(path.read_text()), names)
 
 
 def key_paths(data: object, path: str = "") -> Iterator[str]:

@@ -1,7 +1,5 @@
 """A released commit's edited lab, with a combined workload and a container image."""
 
-import json
-
 import pytest
 
 from tests.compatibility.live.batch import batch
@@ -13,6 +11,7 @@ from tests.compatibility.pins import (
     assert_kept,
     key_paths,
     leaves,
+    read_answers,
     unpack_files,
 )
 from tests.support.needs import needs_linux_guest, needs_program
@@ -33,7 +32,7 @@ def before(release, tmp_path, failure_logs):
     """Unpack the lab, and return what commands said about it."""
     failure_logs.append(tmp_path)
     home = unpack_files(tmp_path / "home", "labs/edited/", "edited-", release=release)
-    return json.loads((home / "edited-answers.json").read_text())
+    return read_answers(home / "edited-answers.json")
 
 
 def resume(cli):

@@ -1,14 +1,12 @@
 """A released commit's lab with a renamed VM, and its run record."""
 
-import json
-
 import pytest
 
 from protocol.event_ids import EventId
 from tests.compatibility.live.batch import batch
 from tests.compatibility.live.renamed_lab import RECORD
 from tests.compatibility.live.tours import wait_for_steps
-from tests.compatibility.pins import SINCE_0_9, assert_kept, leaves, unpack_files
+from tests.compatibility.pins import SINCE_0_9, assert_kept, leaves, read_answers, unpack_files
 
 pytestmark = pytest.mark.parametrize("release", SINCE_0_9)
 
@@ -20,7 +18,7 @@ def rounds_of(migrations):
 def test_lab_resumes_with_its_steps_rounds_and_events(release, tmp_path, failure_logs):
     failure_logs.append(tmp_path)
     home = unpack_files(tmp_path / "home", "labs/renamed/", "renamed-answers", release=release)
-    before = json.loads((home / "renamed-answers.json").read_text())
+    before = read_answers(home / "renamed-answers.json")
     steps = before["vm show accounts"]["steps"]
 
     with batch(tmp_path) as cli:

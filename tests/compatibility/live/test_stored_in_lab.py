@@ -39,6 +39,7 @@ from tests.compatibility.pins import (
     assert_kept,
     key_paths,
     leaves,
+    read_answers,
     unpack_files,
 )
 from tests.live.wires import needs_rights
@@ -147,7 +148,7 @@ def test_record_is_judged(release, tmp_path):
 def test_lab_keeps_its_guests_disks_and_history(start, tmp_path, failure_logs):
     failure_logs.append(tmp_path)
     home = unpack_files(tmp_path / "home", "labs/vms/", "vms-", release="c04dfc88")
-    before = json.loads((home / "vms-answers.json").read_text())
+    before = read_answers(home / "vms-answers.json")
     volume = files_on_volume((home / "labs/vms/san/luns/data1.img").read_bytes())
 
     with batch(tmp_path) as cli:
@@ -225,7 +226,7 @@ def _check_disks(cli, before, written, folder):
 @pytest.mark.parametrize("release", ["c04dfc88", *SINCE_0_2])
 def test_host_folder_starts_with_its_secrets_and_its_vm(release, tmp_path):
     site = unpack_files(tmp_path, "site", release=release) / "site"
-    before = json.loads((tmp_path / "site-answers.json").read_text())
+    before = read_answers(tmp_path / "site-answers.json")
     renewed = ("cert.pem", "key.pem", "env")
     kept = {p: p.read_bytes() for p in site.rglob("*") if p.is_file() and p.name not in renewed}
     manifest = kept.pop(site / "alpha/host.json")
@@ -250,7 +251,7 @@ def test_host_folder_starts_with_its_secrets_and_its_vm(release, tmp_path):
 def test_2022_lab_keeps_its_checkpoints_local_storage_and_rules(release, tmp_path, failure_logs):
     failure_logs.append(tmp_path)
     home = unpack_files(tmp_path / "home", "labs/ws2022/", "ws2022-", release=release)
-    before = json.loads((home / "ws2022-answers.json").read_text())
+    before = read_answers(home / "ws2022-answers.json")
 
     with batch(tmp_path) as cli:
         cli.run("up --name ws2022")
@@ -274,7 +275,7 @@ def test_2022_lab_keeps_its_checkpoints_local_storage_and_rules(release, tmp_pat
 def test_strict_lab_keeps_each_kind_of_disk(release, tmp_path, failure_logs):
     failure_logs.append(tmp_path)
     home = unpack_files(tmp_path / "home", "labs/strict/", "strict-", release=release)
-    before = json.loads((home / "strict-answers.json").read_text())
+    before = read_answers(home / "strict-answers.json")
     image = home / "labs/strict/san/luns/data1.img"
     unlisted, _ = TWIN_FILES
     unlisted_bytes = files_on_volume(image.read_bytes())[unlisted]
@@ -318,7 +319,7 @@ def test_etcd_store_keeps_its_vms_history_and_tombstones(release, own_network, f
     cli.run("down --all --yes")
     shutil.rmtree(folder / "home/labs/etcd", ignore_errors=True)
     home = unpack_files(folder / "home", "labs/etcd/", "etcd-", release=release)
-    before = json.loads((home / "etcd-answers.json").read_text())
+    before = read_answers(home / "etcd-answers.json")
 
     cli.run("up --name etcd")
     _check_same_vm(before["vm show kept"], cli.run("vm show kept"))

@@ -1,7 +1,6 @@
 """A released commit's stopped lab, live run record and chaos schedule, used by this one."""
 
 import contextlib
-import json
 import shutil
 import sqlite3
 
@@ -11,7 +10,7 @@ import pytest
 from tests.compatibility.live.batch import batch
 from tests.compatibility.live.samples import CHAOS_SCHEDULE, NOTE, hvlab, report_of
 from tests.compatibility.live.tours import wait_for_steps
-from tests.compatibility.pins import SINCE_0_6, assert_kept, key_paths, unpack_files
+from tests.compatibility.pins import SINCE_0_6, assert_kept, key_paths, read_answers, unpack_files
 from tests.support.needs import needs_linux_guest
 
 pytestmark = pytest.mark.parametrize("release", SINCE_0_6)
@@ -22,7 +21,7 @@ def before(release, tmp_path, failure_logs):
     """Unpack the stopped lab, and return what commands said about it."""
     failure_logs.append(tmp_path)
     home = unpack_files(tmp_path / "home", "labs/stopped/", "stopped-", release=release)
-    return json.loads((home / "stopped-answers.json").read_text())
+    return read_answers(home / "stopped-answers.json")
 
 
 def resume(cli):
