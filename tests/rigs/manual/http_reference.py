@@ -15,14 +15,6 @@ Schema = Mapping[str, Any]
 
 OBJECTS_PAGE = "api-objects.md"
 FIELD_COLUMNS = ("type", "description")
-BOUNDS = {
-    "minimum": "at least {}",
-    "exclusiveMinimum": "above {}",
-    "maximum": "at most {}",
-    "exclusiveMaximum": "below {}",
-    "maxLength": "at most {} characters",
-    "maxItems": "at most {} items",
-}
 
 
 @functools.cache
@@ -36,6 +28,7 @@ def schemas() -> Mapping[str, Schema]:
 
 
 def type_of(schema: Schema) -> str:
+    """Leave out the schema's bounds. Many are wider than the range that the description gives."""
     if "$ref" in schema:
         name = schema["$ref"].rpartition("/")[2]
         return f"[{name}]({OBJECTS_PAGE}#{name.lower()})"
@@ -43,13 +36,11 @@ def type_of(schema: Schema) -> str:
         return " or ".join(map(type_of, schema["anyOf"]))
     if "enum" in schema:
         return code_list(schema["enum"])
-    kind: str = schema.get("type", "any")
     if schema.get("items"):
-        kind = f"array of {type_of(schema['items'])}"
-    elif isinstance(values := schema.get("additionalProperties"), Mapping):
-        kind = f"map of {type_of(values)}"
-    bounds = [text.format(schema[key]) for key, text in BOUNDS.items() if key in schema]
-    return f"{kind} ({', '.join(bounds)})" if bounds else kind
+        return f"array of {type_of(schema['items'])}"
+    if isinstance(values := schema.get("additionalProperties"), Mapping):
+        return f"map of {type_of(values)}"
+    return str(schema.get("type", "any"))
 
 
 def field_row(name: str, schema: Schema, *, is_required: bool = False) -> tuple[str, str, str]:
