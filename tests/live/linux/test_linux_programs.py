@@ -312,7 +312,7 @@ async def test_frozen_guest_is_silent_and_the_cluster_does_not_notice(lab):
 async def test_faults_that_cannot_apply_name_the_remedy_and_change_nothing(lab):
     remedies = {
         ("pause-guest", "synthetic"): "hvlab vm pause synthetic",
-        ("shift-clock", "synthetic"): "--guest linux",
+        ("shift-clock", "synthetic"): 'guest="linux"',
         ("kill-program", "synthetic"): "hvlab fault kill-guest synthetic",
         ("pause-guest", "off"): "hvlab vm start off",
         ("shift-clock", "off"): "hvlab vm start off",
