@@ -7,6 +7,7 @@ import sqlite3
 import msgpack
 import pytest
 
+from protocol.renamed_fields import with_current_names
 from tests.compatibility.live.batch import batch
 from tests.compatibility.live.samples import CHAOS_SCHEDULE, NOTE, hvlab, report_of
 from tests.compatibility.live.tours import wait_for_steps
@@ -70,7 +71,13 @@ def test_live_record_with_disk_accesses_is_judged(release, before, tmp_path):
     with batch(tmp_path) as cli:
         report = cli.run("check live-record.jsonl")
 
-    assert_kept(key_paths(before["check live-record.jsonl"]), key_paths(report))
+    names = {
+        "doubt": "inconclusive_reason",
+        "contradictions": "counterexamples",
+        "promise": "title",
+    }
+    earlier = with_current_names(before["check live-record.jsonl"], names)
+    assert_kept(key_paths(earlier), key_paths(report))
     kept = {row["id"] for row in report["invariants"] if row["verdict"] == "holds"}
     assert report["verdict"] == "holds"
     assert kept >= {"I1", "I2", "I5", "I9"}
@@ -86,7 +93,7 @@ def test_saved_chaos_schedule_is_replayed(release, tmp_path, failure_logs):
 
     report = report_of(tmp_path, f"chaos --replay {CHAOS_SCHEDULE} --fabric loopback --tries 0")
 
-    assert report["violated"] == []  # a busy machine makes the run inconclusive
+    assert report["failed_runs"] == []  # a busy machine makes the run inconclusive
     assert report["runs"] == 1
     if report["verdict"] == "pass":
         assert report["migrations"] > 0

@@ -170,7 +170,7 @@ def without_lab(cli, folder):
     report = cli.run("check played.jsonl")
     cli.seen.update(f"invariant {invariant['id']}" for invariant in report["invariants"])
     (folder / "hosts.yaml").write_text(HOSTS)
-    run_all(cli, "sim --seed 1\nsecret create secret\nhosts init hosts.yaml site")
+    run_all(cli, "secret create secret\nhosts init hosts.yaml site")
     cli.note("doctor", cli.ask("doctor")[1])  # its exit code depends on the machine
     (folder / "bad.yaml").write_text("nodes: 7\n")
     for line in ("status", "status --nonsense", "up bad.yaml", "up two-nodes --fabric nonsense"):

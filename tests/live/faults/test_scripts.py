@@ -31,7 +31,7 @@ ON_LOOPBACK = (
     "with-a-disk-either-of-two-nodes-may-die",
     "with-a-share-two-of-four-nodes-may-die",
     "with-disk-only-one-node-is-enough",
-    "a-forced-quorum-runs-under-an-confirm",
+    "a-forced-quorum-runs-once-it-is-confirmed",
     "an-evicted-node-comes-back-as-a-stranger",
     "a-stopped-node-gives-its-groups-away",
     "the-quorum-mode-changes-while-guests-run",

@@ -114,7 +114,7 @@ def test_why_attributes_the_outage_to_the_resiliency_period():
     lab = Lab()
     lab.drop_out("kill")
     lab.until(lambda: len(lab.events(1201)) == 2)
-    vm = {"name": VM, "guest": "synthetic"}
+    vm = {"name": VM, "guest": "synthetic", "power_state": "Running"}
     first, second, *_ = explain_downtime(vm, lab.events(), 0.0).causes
 
     assert (first.code, second.code) == ("unmonitored", "silent")
