@@ -60,7 +60,7 @@ def test_etcd_and_san_refuse_other_users_also_after_a_restart_and_a_resume(tmp_p
         check_lab(cli.home.lab())
         for name in ("e1", "san"):
             cli.data("fault", "kill", name)
-        cli.data(*up, apart=True)
+        cli.data("fault", "heal", "--all")
         check_lab(cli.home.lab())
 
         cli.data("down", "--keep")

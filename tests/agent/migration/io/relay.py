@@ -27,6 +27,8 @@ class Relay:
         self.is_down = False
         self._cut_at_bytes = float("inf")
         self._wires: set[asyncio.StreamWriter] = set()
+        self._delays: set[asyncio.Event] = set()
+        self._handlers: set[asyncio.Task] = set()
         self._server: asyncio.Server | None = None
 
     async def __aenter__(self) -> "Relay":
@@ -37,6 +39,11 @@ class Relay:
         assert self._server is not None
         self._server.close()
         self.cut()
+        self.reply_delay_s = 0.0
+        for is_due in self._delays:  # a delayed reply would outlast the test
+            is_due.set()
+        if self._handlers:
+            await asyncio.wait(self._handlers, timeout=5)
         await self._server.wait_closed()
 
     def cut_after(self, more_bytes: int) -> None:
@@ -53,6 +60,7 @@ class Relay:
             wire.transport.abort()
 
     async def _accepted(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        self._handlers.add(asyncio.current_task())
         self._wires.add(writer)
         try:
             if self.is_down:
@@ -91,7 +99,9 @@ class Relay:
             if self.reply_delay_s:
                 is_due = asyncio.Event()
                 asyncio.get_running_loop().call_later(self.reply_delay_s, is_due.set)
+                self._delays.add(is_due)
                 await is_due.wait()
+                self._delays.discard(is_due)
             self._listen(data)
             writer.write(data)
             await writer.drain()
