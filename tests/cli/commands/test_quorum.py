@@ -122,7 +122,6 @@ def test_api_refusal_message_is_printed(
     "args",
     [
         ["--confirm", QUORUM_PHRASE],
-        ["--confirm", QUORUM_PHRASE],
         ["--confirm", " No other  node runs. "],
         ["--confirm", QUORUM_PHRASE, "--json"],
     ],

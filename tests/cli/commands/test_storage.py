@@ -154,7 +154,7 @@ def test_invalid_arguments_send_no_request(api: FakeApi, args: list[str], fragme
 
 @pytest.mark.parametrize(
     "args",
-    [["--confirm", DISK_PHRASE], ["--confirm", DISK_PHRASE], ["--confirm", " Those nodes  are OFF. "]],
+    [["--confirm", DISK_PHRASE], ["--confirm", " Those nodes  are OFF. "]],
 )
 def test_disk_force_proceeds_with_the_confirmation_option(api: FakeApi, args: list[str]) -> None:
     api.respond("POST /disks/Cluster Disk 1/force", (200, DISK))

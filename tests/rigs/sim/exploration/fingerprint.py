@@ -46,7 +46,15 @@ ID_FIELDS = {
 
 IGNORED_FIELDS = {
     # Bookkeeping of the exploration itself.
-    *("trail", "links", "requests", "connect_count", "member_since", "start_count", "last_running_s"),
+    *(
+        "trail",
+        "links",
+        "requests",
+        "connect_count",
+        "member_since",
+        "start_count",
+        "last_running_s",
+    ),
     # Counters, statistics and the heartbeat schedule, which is hashed as the next send time.
     *("_ping_seq", "stamp", "events", "steps", "seconds", "parts", "_base_s", "_slot"),
     "_listing_count",
