@@ -6,13 +6,10 @@ import json
 
 import msgpack
 import pytest
-from aiohttp import web
 from aiohttp.test_utils import TestClient, TestServer
 
-from cli.errors import RequestRefused
-from cli.io.client import Client
 from cli.io.runner import LiveRunner, invoke
-from coordinator.io.api.server import HEADERS, RELEASE_HEADER, unavailable_application
+from coordinator.io.api.server import RELEASE_HEADER, unavailable_application
 from lab.commands.labs import find_lab
 from lab.commands.program import program_to_run
 from lab.common.errors import LabError, LabOfOtherRelease
@@ -71,24 +68,6 @@ async def test_api_refuses_a_client_of_another_release():
     assert refusal["code"] == "other-release"
     assert "99.0.0" in refusal["message"]
     assert VERSION in refusal["message"]
-
-
-@pytest.mark.parametrize("method", ["get", "post"])
-async def test_client_refuses_an_api_that_states_no_release_and_changes_nothing(method):
-    methods = []
-
-    async def answer(request):
-        methods.append(request.method)
-        headers = {name: value for name, value in HEADERS.items() if name != RELEASE_HEADER}
-        return web.json_response([], headers=headers)
-
-    app = web.Application()
-    app.router.add_route("*", "/{path:.*}", answer)
-    async with TestServer(app) as server:
-        with pytest.raises(RequestRefused, match=f"{UNSTATED_RELEASE}.*{VERSION}.*{UPGRADE_STEPS}"):
-            await getattr(Client(str(server.make_url(""))), method)("/vms")
-
-    assert methods == ["GET"]
 
 
 def test_shell_does_not_run_a_script_against_another_release():

@@ -417,12 +417,12 @@ def test_later_import_of_the_same_export_is_another_vm(later_ms, folder):
 
 def test_volume_comes_online_only_after_unknown_incarnations_are_fenced_once():
     cluster = Cluster()
-    cluster.one.holders = ("b-after-the-backup",)
+    cluster.one.holders = ("b-afterbackup",)
 
     cluster.new_leader()
 
     texts = [row.value["text"] for row in cluster.world.store.range("event/")]
-    (fenced,) = (number for number, text in enumerate(texts) if "b-after-the-backup from" in text)
+    (fenced,) = (number for number, text in enumerate(texts) if "Fenced node b from" in text)
     assert any("(Volume1) is online" in text for text in texts[fenced:])
 
 

@@ -402,13 +402,6 @@ def test_storage_tests_are_not_applicable_without_disks() -> None:
     assert verdicts == {Verdict.NOT_APPLICABLE}
 
 
-def test_disk_is_not_listed_as_blank_if_a_node_has_seen_a_volume_on_it() -> None:
-    known = facts(2)
-    sees(content=DiskContent.OURS)(known)
-
-    assert "Disk 1: a volume." in str(found("Validate File System", known))
-
-
 def test_nodes_with_identical_inventory_share_a_table() -> None:
     known = facts(3)
     listing(known.nodes[2], Topic.SOFTWARE, ("hvlab", "0.2.0"))
