@@ -258,7 +258,7 @@ class GuestObserved:
     vm: VmName
     running: bool
     steps: int
-    dirty_bytes_per_s: float
+    dirty_bytes_per_s: float | None
     guest: GuestReport | None = None
 
 

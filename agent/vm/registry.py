@@ -51,7 +51,7 @@ class VmRecord:
     holds: Hold = Hold.NONE
     running: bool = False
     steps: int = 0
-    dirty_bytes_per_s: float = 0.0
+    dirty_bytes_per_s: float | None = None
     guest: GuestReport | None = None
     move: storage_move.State | None = None
     """The storage migration in progress, if any."""

@@ -45,7 +45,7 @@ def busy_processors(state: CoreState, vm: VmRow) -> float | None:
 def _written_bytes_per_s(state: CoreState, vm: VmRow) -> float:
     """A guest that has just started or arrived has no measured rate, so its workload's counts."""
     report = _report(state, vm)
-    if report is not None and report.steps:
+    if report is not None and report.steps and report.dirty_bytes_per_s is not None:
         return report.dirty_bytes_per_s
     parts = vm.spec.workload.parts
     return sum(rate_bytes_per_s(part) for part in parts if part.name not in PASSIVE_WORKLOADS)

@@ -37,7 +37,7 @@ class VmReport:
     running: bool
     holds: Hold
     steps: int = 0
-    dirty_bytes_per_s: float = 0.0
+    dirty_bytes_per_s: float | None = None
     guest: GuestReport | None = field(default=None, metadata={"optional": True})
     disk_full: str = field(default="", metadata={"optional": True})
     """Why the guest is paused, if it is for lack of disk space."""

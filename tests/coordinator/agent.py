@@ -263,7 +263,8 @@ class FakeAgent:
 
     def reports(self) -> tuple[VmReport, ...]:
         return tuple(
-            VmReport(vm, epoch, True, Hold.NONE, steps=7) for vm, epoch in sorted(self.vms.items())
+            VmReport(vm, epoch, True, Hold.NONE, steps=7, dirty_bytes_per_s=0.0)
+            for vm, epoch in sorted(self.vms.items())
         )
 
     def attempts(self) -> list[AttemptReport]:

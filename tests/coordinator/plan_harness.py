@@ -155,7 +155,7 @@ class PlanHarness:
         return row
 
     def report(self, node: str, vm: VmName = SQL, epoch: int = 1) -> VmReport:
-        report = VmReport(vm, Epoch(epoch), True, Hold.NONE, steps=7)
+        report = VmReport(vm, Epoch(epoch), True, Hold.NONE, steps=7, dirty_bytes_per_s=0.0)
         self.agent(node).vms[vm] = report
         return report
 

@@ -61,6 +61,9 @@ Tearing down its page table takes CPU time, which a target on the same machine n
 READINESS_POLL_S = 0.02
 RESUME_MAX_S = 10
 
+RATE_INTERVAL_S_MIN = 0.02
+"""A guest that has just resumed has had no time to write, which says nothing about its rate."""
+
 
 class VmManager:
     """Creates, pauses, monitors and destroys VMs, and reports the results as events."""
@@ -613,8 +616,11 @@ def _observe_guest(name: VmName, vm: VmInstance, worker: VmWorker) -> GuestObser
     now_s, written = boottime(), worker.bytes_written
     since_s = max(now_s - vm.rate_start_s, 1e-3)
     rate = max(0.0, (written - vm.rate_start_bytes) / since_s)
-    vm.reset_rate(written)
     running = worker.state is WorkerState.RUNNING
+    if running and not rate and since_s < RATE_INTERVAL_S_MIN:
+        worker.mark_observed(False)
+        return GuestObserved(name, running, worker.steps, None, sample_services(vm))
+    vm.reset_rate(written)
     worker.mark_observed(running and not rate)
     return GuestObserved(name, running, worker.steps, rate, sample_services(vm))
 

@@ -187,7 +187,7 @@ async def test_a_vm_runs_is_reported_and_is_stopped(tmp_path: Path) -> None:
         while True:
             await coordinator.send(Ping(CLUSTER, TERM, 1))
             (report,) = (await coordinator.wait_for(Pong)).vms
-            if report.running and report.steps > 0 and report.dirty_bytes_per_s > 0:
+            if report.running and report.steps > 0 and report.dirty_bytes_per_s:
                 break
 
         await coordinator.send(StopVm(CLUSTER, TERM, coordinator.incarnation, VM, Epoch(1)))

@@ -46,6 +46,9 @@ async def test_an_idle_guest_is_observed_again_only_when_its_holds_or_the_lease_
         host.lease.end_s = 0.0
         assert observed() == [False]
         host.lease.end_s = end_s
+        host.vms[VM].rate_start_s += 60  # as if it had resumed this very moment
+        assert [seen.dirty_bytes_per_s for seen in host.vms.observe(skip_unchanged=True)] == [None]
+        host.vms[VM].rate_start_s -= 120
         assert (observed(), observed()) == ([True], [])
         host.vms.set_holds(VM, E, Hold.OPERATOR)
         assert observed() == [False]

@@ -92,10 +92,10 @@ NEW_COORDINATOR = {
 }
 STARTED_VM = {
     "/vms[sql].ready /vms[sql].busy_processors": "the VM is off or starting",
-    "/vms[sql].running /vms[sql].steps /vms[sql].dirty_bytes_per_s": (
+    "/vms[sql].running /vms[sql].steps": (
         "its node's last report is from before the guest's first step"
     ),
-    "hvlab_vm_running* hvlab_vm_dirty_bytes_per_second*": "they are those of that report",
+    "hvlab_vm_running*": "it is that of the same report",
 }
 ARRIVED_VM = {
     "*nodes[a].vms /nodes[a].running_vms": "the VM has left",
