@@ -320,11 +320,12 @@ function Get-NetworkList([string] $Ids) {
 
 # The cmdlets of a later release are absent, or fail until the functional level is raised.
 function Test-Cmdlet([string] $Name, [int] $Level) {
-    $cluster.ClusterFunctionalLevel -ge $Level -and (Get-Command -Name $Name -ErrorAction SilentlyContinue)
+    $since2016['ClusterFunctionalLevel'] -ge $Level -and (Get-Command -Name $Name -ErrorAction SilentlyContinue)
 }
 
 Import-Module FailoverClusters, Hyper-V
 $cluster = Get-Cluster
+$since2016 = Select-Member $cluster 'ClusterFunctionalLevel', 'PreferredSite'
 $nodes = @(Get-ClusterNode | Sort-Object { [int] $_.Id })
 $networks = @(Get-ClusterNetwork | Sort-Object Name)
 $interfaces = @(Get-ClusterNetworkInterface)
@@ -353,9 +354,9 @@ $result = [ordered]@{
     Version = 1
     CollectedOn = (Get-Date).ToString('yyyy-MM-dd', [Globalization.CultureInfo]::InvariantCulture)
     Name = Get-ShownName 'cluster' $cluster
-    ClusterFunctionalLevel = $cluster.ClusterFunctionalLevel
+    ClusterFunctionalLevel = $since2016['ClusterFunctionalLevel']
     Properties = Select-Member $cluster $ClusterProperties -AsNumber
-    PreferredSite = @(Get-ShownName 'site' $cluster.PreferredSite) -join ''
+    PreferredSite = @(Get-ShownName 'site' $since2016['PreferredSite']) -join ''
     QuorumType = "$($quorum.QuorumType)"
     Witness = $null
 }
