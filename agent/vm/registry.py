@@ -470,7 +470,10 @@ class VmRegistry:
             self.cached_images = event.images
         elif record := self.vms.get(event.vm):
             record.running, record.steps = event.running, event.steps
-            record.dirty_bytes_per_s, record.guest = event.dirty_bytes_per_s, event.guest
+            record.guest = event.guest
+            # A sample without a rate leaves the last one. An arriving guest has none yet.
+            if event.dirty_bytes_per_s is not None and record.phase is Phase.HERE:
+                record.dirty_bytes_per_s = event.dirty_bytes_per_s
         return []
 
     # ---- reports

@@ -166,6 +166,17 @@ def test_failure_or_duplicate_destroy_of_old_instance_is_ignored() -> None:
     assert vms.on_created(VM) == [Started(VM, E2)]
 
 
+def test_dirty_rate_is_unknown_only_until_it_is_first_measured() -> None:
+    vms = running()
+    reported = []
+
+    for rate in (None, 5e6, None):
+        vms.on_observed(GuestObserved(VM, True, 10, rate))
+        reported += [report.dirty_bytes_per_s for report in vms.reports(has_lease=True)]
+
+    assert reported == [None, 5e6, 5e6]
+
+
 def test_reports_reflect_latest_observation() -> None:
     vms = running()
     vms.on_observed(GuestObserved(VM, True, 10, 5e6))
